@@ -1,7 +1,7 @@
 // Package compat tests that this version of farm works with the releases: with their data folders
 // and backups, with the programs that they have compiled, with programs that use their library, and with
-// their nodes and workers in the same farm. It also compares the exported API, the HTTP routes and the JSON
-// fields with the last release. The package contains only tests.
+// their nodes and workers in the same farm. It also compares the exported API, the HTTP routes, the JSON
+// fields and the outcomes of generated uses with the last release. The package contains only tests.
 //
 // The folder testdata has these programs of the releases:
 //
@@ -34,6 +34,6 @@
 // written, or the programs.
 //
 // A new release needs a line in farm/internal/dev/released, its data and backup, a program that uses its
-// additions, and empty lists harmless in api_test.go and needed in names_test.go. The tests that build the release
-// before it then leave the gate, in farm/internal/dev/suite.
+// additions, and empty lists harmless in api_test.go, needed in names_test.go and corrected in uses_test.go.
+// The tests that build the release before it then leave the gate, in farm/internal/dev/suite.
 package compat

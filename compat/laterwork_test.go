@@ -50,9 +50,9 @@ func TestWorkAcrossAnUpgrade(t *testing.T) {
 		if r.Level < scheduler.WorkerMachines {
 			continue
 		}
-		binary := releaseBinary(t, r)
-		t.Run(r.Version+" program", func(t *testing.T) { continueProgram(t, farm, r, binary) })
-		t.Run(r.Version+" worker", func(t *testing.T) { joinLater(t, farm, r.Version, binary, r.Level >= scheduler.AccountedFiles) })
+		keepsModes := r.Level >= scheduler.AccountedFiles
+		t.Run(r.Version+" program", func(t *testing.T) { continueProgram(t, farm, r, releaseBinary(t, r)) })
+		t.Run(r.Version+" worker", func(t *testing.T) { joinLater(t, farm, r.Version, releaseBinary(t, r), keepsModes) })
 	}
 }
 

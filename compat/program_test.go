@@ -137,11 +137,12 @@ func checkProgram(t *testing.T, name string, r released.Release, flags ...string
 	})
 }
 
-// buildProgram compiles a package with the current library, and returns the path of the program.
-func buildProgram(t *testing.T, pkg string) string {
+// buildProgram compiles a package or a list of files with the current library, and returns the path of the program.
+func buildProgram(t *testing.T, source ...string) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, pkg).CombinedOutput(); err != nil {
+	program := filepath.Join(t.TempDir(), filepath.Base(source[0]))
+	line := append([]string{"build", "-ldflags=-s -w", "-o", program}, source...)
+	if out, err := exec.CommandContext(t.Context(), "go", line...).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return program

@@ -154,7 +154,11 @@ func (m *typeMaker) structOf(name string, size, depth int, further ...string) ma
 // trial returns the declarations that a trial of testdata/roads needs.
 func (m *typeMaker) trial(name string) string {
 	m.source.Reset()
-	elem := m.structOf(name, 7, 2, "Padding string")
+	return m.trialOf(m.structOf(name, 7, 2, "Padding string"))
+}
+
+// trialOf completes the declarations of a trial for a struct that has the field Padding.
+func (m *typeMaker) trialOf(elem madeType) string {
 	list := m.slice(elem)
 	values := func() string {
 		return fmt.Sprintf("%s{%s, %s, %s}", list.text, elem.value(), elem.value(), elem.value())
@@ -169,6 +173,6 @@ func show%[1]s(v []%[1]s) string {
 	if len(v) == 0 { return "nothing" }
 	return fmt.Sprint(strings.Count(v[0].Padding, "p")) + %[4]s(v)
 }
-`, name, values(), values(), list.show)
+`, elem.text, values(), values(), list.show)
 	return m.source.String()
 }

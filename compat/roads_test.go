@@ -36,11 +36,21 @@ func writeRoads(t *testing.T, count int, tame bool) (files []string) {
 		}
 		cases += source + "func init() { " + call + " }\n"
 	}
-	contents := map[string]string{"cases.go": cases, "roads.go": readText(t, "testdata/roads", "roads.go")}
+	contents := map[string]string{"cases.go": cases}
+	for _, name := range []string{"roads.go", "check.go"} {
+		contents[name] = readText(t, "testdata/roads", name)
+	}
 	if !tame {
 		contents["declared.go"] = readText(t, "testdata/roads", "declared.go")
 	}
-	dir := t.TempDir()
+	return writeFolder(t, t.TempDir(), contents)
+}
+
+// writeFolder writes files by their names, and returns their paths.
+func writeFolder(t *testing.T, dir string, contents map[string]string) (files []string) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for name, text := range contents {
 		files = append(files, filepath.Join(dir, name))
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

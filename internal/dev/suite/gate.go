@@ -55,7 +55,7 @@ var gateChoices = map[string]choice{
 		"TestMixedVersions", "TestReleasedAPI", "TestReleasedBackups", "TestReleasedData", "TestSecuredData", "TestStoredChunks",
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
-		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues",
+		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},

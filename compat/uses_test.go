@@ -1,0 +1,182 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/internal/base/sys/clock"
+	"farm/internal/dev/released"
+	"farm/internal/dev/seeds"
+)
+
+// corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
+// TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
+var corrected = map[string]string{}
+
+// gateUses is the size of a short run, with the seed of the gate.
+var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}
+
+// maxShownDifferences limits the output, because one change can affect hundreds of uses.
+const maxShownDifferences = 30
+
+// Generated uses of values and of subtasks have the same outcome with the library and the farm of this version as with
+// those of the last release.
+func TestGeneratedUses(t *testing.T) {
+	plan := usePlan{
+		seed:          seeds.Chosen(),
+		furtherTrials: seeds.Count(gateUses.furtherTrials, len(paddings)),
+		chains:        seeds.Count(gateUses.chains, 300),
+	}
+	uses := writeUses(t, plan, released.Last)
+	open, unused := withoutMatches(differences(uses.runRelease(t, released.Last), uses.runCurrent(t)), corrected)
+	if len(open) > 0 {
+		shown := open[:min(len(open), maxShownDifferences)]
+		t.Errorf("%d uses differ between release %s (-) and this version (+):\n%s", len(open), released.Last.Version, strings.Join(shown, "\n"))
+	}
+	// Only a whole run with the usual seed is sure to contain the use for which an entry was written.
+	if len(unused) > 0 && plan.seed == gateUses.seed && !testing.Short() {
+		t.Errorf("remove these entries of the list corrected, which match no difference: %q", unused)
+	}
+}
+
+// The uses of the gate show each of these breaks between the sixth and the seventh release.
+func TestGeneratedUsesFindKnownBreaks(t *testing.T) {
+	known := map[string]string{
+		`^nil-interface\+binary .* by method-message\n.*\n\+ \d`:   "a message loses the fields that MarshalBinary lacks",
+		`^text-enum .* by ScatterJSON into method.*\n.*\n\+ refus`: "JSON cannot set a string with MarshalText",
+		`value 2 by narrow-result\n.*\n\+ refused: .*nothing of`:   "a result is refused if the only field of its caller is omitted",
+		`^not-stored .* by method-argument\n.*\n\+ \d`:             `an argument loses a field with the tag farm:"-"`,
+		`^shared-slice .* by Set into vm, read by cell\n.*\n\+ \d`: "Set copies slices that overlap",
+
+		`^chain .*\n- .*\(no delay, key of its parent for a period[^)]*\): no task\n\+ .*succeeded`: "a key passes on within its period",
+	}
+	uses := writeUses(t, gateUses, released.Level6)
+	found := differences(uses.runRelease(t, released.Level6), uses.runRelease(t, released.Level7))
+	t.Logf("%d uses differ", len(found))
+	for pattern, what := range known {
+		i := slices.IndexFunc(found, regexp.MustCompile(pattern).MatchString)
+		if i < 0 {
+			t.Errorf("no use shows that %s", what)
+			continue
+		}
+		t.Logf("%s:\n%s", what, found[i])
+	}
+}
+
+func TestDifferencesOfUses(t *testing.T) {
+	old := outcomes{"same": "1", "other": "1\n2\n3", "lost": "1", "stricter": "1", "kinder": "refused: a", "reworded": "refused: a"}
+	now := outcomes{"same": "1", "other": "1\n4\n5", "stricter": "refused: b", "kinder": "1", "reworded": "refused: b"}
+	open, unused := withoutMatches(differences(old, now), map[string]string{"^lost": "", "^same": ""})
+	if want := []string{"other\n- 2\n+ 4", "stricter\n- 1\n+ refused: b"}; !slices.Equal(open, want) {
+		t.Errorf("the differences are %q, want %q", open, want)
+	}
+	if want := []string{"^same"}; !slices.Equal(unused, want) {
+		t.Errorf("the unused entries are %q, want %q", unused, want)
+	}
+}
+
+// outcomes has the outcome of each use, by the name of the use.
+type outcomes map[string]string
+
+// differences returns the name and the first different line of each use that the old version has not refused.
+func differences(old, now outcomes) (list []string) {
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		if old[name] == now[name] || strings.HasPrefix(old[name], "refused: ") {
+			continue
+		}
+		before, after := strings.Split(old[name], "\n"), strings.Split(now[name], "\n")
+		for min(len(before), len(after)) > 1 && before[0] == after[0] {
+			before, after = before[1:], after[1:]
+		}
+		list = append(list, fmt.Sprintf("%s\n- %s\n+ %s", name, before[0], after[0]))
+	}
+	return list
+}
+
+// withoutMatches returns the texts that match no key of a list, and the keys that match no text.
+func withoutMatches(texts []string, list map[string]string) (open, unused []string) {
+	open = slices.Clone(texts)
+	for _, pattern := range slices.Sorted(maps.Keys(list)) {
+		matches := regexp.MustCompile(pattern).MatchString
+		open = slices.DeleteFunc(open, matches)
+		if !slices.ContainsFunc(texts, matches) {
+			unused = append(unused, pattern)
+		}
+	}
+	return open, unused
+}
+
+// usePlan decides the generated uses.
+type usePlan struct {
+	seed                  uint64
+	furtherTrials, chains int
+}
+
+// usesProgram is the source of the program in testdata/uses, with the trials of a plan.
+type usesProgram struct {
+	usePlan
+	files      []string // of the client, in one folder
+	model      string   // folder with the package of its methods
+	movesClock bool     // the sixth release cannot shift the clock that measures delays
+}
+
+// writeUses writes a program that a release and all later versions compile. With the flag -artifacts, go test keeps it.
+func writeUses(t *testing.T, plan usePlan, oldest released.Release) usesProgram {
+	needConfinement(t)
+	exactResult := "ExactResult"
+	if oldest == released.Level6 {
+		exactResult = "Result"
+	}
+	cases, model := sourceOfUses(generateUses(plan.seed, plan.furtherTrials), exactResult)
+	client := map[string]string{"cases.go": cases}
+	for _, name := range []string{"roads/roads.go", "roads/declared.go", "uses/uses.go", "uses/values.go", "uses/chains.go"} {
+		client[filepath.Base(name)] = readText(t, "testdata", name)
+	}
+	p := usesProgram{usePlan: plan, model: filepath.Join(t.ArtifactDir(), "model"), movesClock: oldest != released.Level6}
+	p.files = writeFolder(t, filepath.Join(t.ArtifactDir(), "client"), client)
+	writeFolder(t, p.model, map[string]string{"model.go": model, "go.mod": "module model\n\ngo 1.26\n"})
+	return p
+}
+
+func (p usesProgram) runRelease(t *testing.T, r released.Release) outcomes {
+	program := filepath.Join(t.TempDir(), "uses")
+	needHistory(t, r.BuildProgram(t.Context(), filepath.Dir(p.files[0]), program))
+	return p.run(t, r.Version, releaseBinary(t, r), program)
+}
+
+func (p usesProgram) runCurrent(t *testing.T) outcomes {
+	return p.run(t, "current", current, buildProgram(t, p.files...))
+}
+
+// run runs the compiled program with a new node.
+func (p usesProgram) run(t *testing.T, version, binary, program string) (all outcomes) {
+	var env []string
+	if p.movesClock {
+		env = append(env, clock.Variable+"="+clockAt(t, time.Now()))
+	}
+	node := args{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off", "--data", "data", "--slots", "2"}
+	file := filepath.Join(t.ArtifactDir(), version+".json")
+	hasRun := t.Run(version, func(t *testing.T) {
+		farm := start(t, binary, t.TempDir(), env, nodeReadyLine, append(node, "--allow", "programs", "--work-dir", t.TempDir()))
+		flags := args{"-seed", fmt.Sprint(p.seed), "-chains", fmt.Sprint(p.chains), "-model", p.model, "-out", file}
+		out, err := farm.program(t, program, flags...).CombinedOutput()
+		t.Logf("%s", out)
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	if !hasRun {
+		t.FailNow()
+	}
+	if err := json.Unmarshal(readFile(t, file), &all); err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
