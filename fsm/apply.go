@@ -148,5 +148,6 @@ func (m *Machine) StoreConfiguration(index uint64, c raft.Configuration) {
 func (m *Machine) advance(l *raft.Log) {
 	m.pos.Applied, m.pos.Term, m.pos.Level = l.Index, l.Term, m.state.Level
 	m.dirty = true
+	m.cost.logBytes += len(l.Data)
 	m.publishReached()
 }

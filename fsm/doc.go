@@ -16,6 +16,9 @@
 //   - A read looks in three layers: the records changed since the last freeze, the frozen records,
 //     and the file.
 //
+// The memory of a flush has a limit, which follows the memory of the process. A flush begins early at half
+// of that limit, and at the limit the next entry waits for the disk.
+//
 // New records fill the space that removed ones have left in the file. [Machine.Shrink] returns that
 // space to the file system if it is most of the file.
 //

@@ -77,8 +77,9 @@ func (m *Machine) freeze() (uint64, position) {
 	if !m.dirty || m.failed() != nil {
 		return 0, position{}
 	}
-	m.state.Settle()
+	m.settle()
 	m.overlay.Freeze()
+	m.cost = costMeter{}
 	m.dirty = false
 	m.generation++
 	return m.generation - 1, m.pos
@@ -129,7 +130,7 @@ func (m *Machine) kickFlusher() {
 }
 
 // waitForDisk starts a flush if many changes are only in memory, and blocks while there are too
-// many.
+// many. It comes before each entry, so a generation exceeds its limits by at most one entry.
 //
 // After a failure of the machine no further entry may be applied. MachineOptions.Fatal then ends the
 // process with its own message and exit code, so waitForDisk waits for it and panics only if Fatal
@@ -142,12 +143,12 @@ func (m *Machine) waitForDisk() {
 		}
 		m.mu.RLock()
 		records, bytes := len(m.overlay.Current.Records)+m.state.Unsettled(), m.overlay.Current.Bytes
-		number := m.generation
+		cost, number := m.flushCost(), m.generation
 		m.mu.RUnlock()
-		if records >= m.opts.FlushRecords || bytes >= flushBytes {
+		if records >= m.opts.FlushRecords || bytes >= flushBytes || cost >= m.costLimit/2 {
 			m.kickFlusher()
 		}
-		if records < backlogFactor*m.opts.FlushRecords && bytes < backlogBytes {
+		if records < backlogFactor*m.opts.FlushRecords && bytes < backlogBytes && cost < m.costLimit {
 			return
 		}
 		if err := m.flushes.wait(context.Background(), number); errors.Is(err, ErrClosed) {

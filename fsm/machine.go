@@ -31,8 +31,8 @@ const (
 	// flushBytes is the number of changed bytes, keys and values, that starts a flush before
 	// FlushEvery is over.
 	flushBytes = 16 << 20
-	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are changed. With the
-	// previous generation and its copies for bbolt, the machine holds up to four times these bytes.
+	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are changed.
+	// flushCostLimit is a third limit.
 	backlogFactor = 4
 	backlogBytes  = 2 * flushBytes
 	// FatalExit is the exit code of the default MachineOptions.Fatal.
@@ -115,6 +115,7 @@ type Machine struct {
 	hook          func(point string) // for tests: called at points where a crash is interesting
 	commitLimit   time.Duration      // see commitLimit
 	shrinkBytes   uint64             // see shrinkBytes
+	costLimit     int                // see flushCostLimit
 
 	checked     chan struct{} // closed when the check of the file's structure has ended
 	cancelCheck context.CancelFunc
@@ -134,6 +135,7 @@ type Machine struct {
 	state          *scheduler.State
 	pos            position
 	marks          marks
+	cost           costMeter
 	decisionBuffer []byte // reused memory for the decisions of one entry
 	generation     uint64 // number of the current generation
 	dirty          bool   // the position or a record changed in the current generation
@@ -152,6 +154,7 @@ func Open(o MachineOptions) (*Machine, error) {
 		return nil, fmt.Errorf("fsm: data folder: %w", err)
 	}
 	m := &Machine{opts: o, files: chunkFiles{chunkdir.In(o.Dir), o.Chunks}, flushRequests: make(chan struct{}, 1), stop: make(chan struct{}), reported: make(chan struct{}), generation: 1, commitLimit: commitLimit, shrinkBytes: shrinkBytes, hook: func(string) {}}
+	m.costLimit = flushCostLimit()
 	path := filepath.Join(o.Dir, stateFile)
 	if err := boltfile.Prepare(path); err != nil {
 		return nil, fileError(err)
@@ -200,7 +203,7 @@ func (m *Machine) adopt(st *store, ov *overlay.Overlay, state *scheduler.State) 
 	m.store, m.overlay, m.state, m.pos = st, ov, state, st.durable.Load().position
 	ov.Files = &m.files
 	m.files.keeper.Replaced()
-	m.dirty = false
+	m.dirty, m.cost = false, costMeter{}
 	m.publishReached()
 }
 

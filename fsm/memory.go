@@ -26,6 +26,6 @@ func (m *Machine) compact(index uint64) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state.Settle()
+	m.settle()
 	m.overlay.Compact()
 }

@@ -15,7 +15,7 @@ func (m *Machine) Pin() uint64 {
 	}
 	m.overlay.Pin(m.pos.Applied, &m.mu, func() {
 		if m.dirty {
-			m.state.Settle()
+			m.settle()
 		}
 	})
 	return m.pos.Applied

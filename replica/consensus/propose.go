@@ -172,13 +172,15 @@ func (p *proposer) addFlight(f *flight, commands, bytes int) {
 }
 
 func (p *proposer) refuse(b *buffer) {
-	body, done := b.take(len(b.body))
-	p.mu.Lock()
-	p.waiting -= len(done)
-	p.waitingBytes -= len(body)
-	p.mu.Unlock()
-	for _, d := range done {
-		d(nil, ErrStopped)
+	for b.len() > 0 {
+		body, done := b.take(len(b.body))
+		p.mu.Lock()
+		p.waiting -= len(done)
+		p.waitingBytes -= len(body)
+		p.mu.Unlock()
+		for _, d := range done {
+			d(nil, ErrStopped)
+		}
 	}
 }
 
@@ -254,6 +256,10 @@ func (p *proposer) abandon() {
 	}
 }
 
+// maxEntryCommands is the greatest number of commands in an entry. A flush cannot divide an entry, and a command of
+// a few bytes can change several pages of the state file.
+const maxEntryCommands = 2048
+
 // keptBuffer is the size of the largest buffer, in bytes, that is reused. It has room for all chunks of running uploads.
 const keptBuffer = 16 << 20
 
@@ -266,14 +272,15 @@ func (b *buffer) add(cmd []byte, done func(Result, error)) {
 }
 
 // take returns the next commands that together have at most limit bytes, but at least one command
-// unless the buffer is empty. body is valid until the next reset. The caller may keep done.
+// unless the buffer is empty, and at most maxEntryCommands. body is valid until the next reset. The caller may keep done.
 func (b *buffer) take(limit int) (body []byte, done []func(Result, error)) {
 	start := 0
 	if b.taken > 0 {
 		start = b.ends[b.taken-1]
 	}
 	firstCommand, end := b.taken, start
-	for b.taken < len(b.ends) && (b.taken == firstCommand || b.ends[b.taken]-start <= limit) {
+	available := min(len(b.ends), firstCommand+maxEntryCommands)
+	for b.taken < available && (b.taken == firstCommand || b.ends[b.taken]-start <= limit) {
 		end = b.ends[b.taken]
 		b.taken++
 	}

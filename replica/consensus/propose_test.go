@@ -296,3 +296,18 @@ func TestProposeContext(t *testing.T) {
 		}
 	})
 }
+
+func TestEntryHasBoundedNumberOfCommands(t *testing.T) {
+	var b buffer
+	refused := 0
+	for range 3 * maxEntryCommands {
+		b.add([]byte{1}, func(Result, error) { refused++ })
+	}
+	if _, done := b.take(1 << 20); len(done) != maxEntryCommands {
+		t.Errorf("the entry has %d commands, want %d", len(done), maxEntryCommands)
+	}
+	new(proposer).refuse(&b)
+	if refused != 2*maxEntryCommands {
+		t.Errorf("%d commands were refused at the end, want %d", refused, 2*maxEntryCommands)
+	}
+}

@@ -1,0 +1,57 @@
+package fsm
+
+import "farm/internal/base/sys/budget"
+
+// A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then, and bbolt holds a new
+// copy of each page on which a record changes. The cost of a generation is an estimate of that memory, in bytes.
+const (
+	recordCopies = 3       // in the overlay, with the checksum, and on a page
+	recordCost   = 256     // the entries of a record in the lists of the overlay and of bbolt
+	taskCopies   = 2       // a task in memory is larger than its record
+	objectCost   = 4 << 10 // a changed namespace, key, job or worker can be alone on its page
+
+	maxFlushCost  = 256 << 20
+	flushCostPart = 12 // divides the memory limit of the Go runtime
+)
+
+// flushCostLimit returns the cost at which a generation takes no further entry.
+func flushCostLimit() int { return int(min(maxFlushCost, budget.PartOfMemory(flushCostPart))) }
+
+// costMeter follows the cost of the current generation. Its zero value belongs to an empty generation.
+type costMeter struct {
+	records   int // number of the generation's records that pages has seen
+	tasks     int // the same for the unsettled tasks
+	taskBytes int // memory of these tasks
+	logBytes  int // size of the applied entries, which a restart would read all at once
+	pages     touchedPages
+}
+
+// flushCost returns the cost of the current generation. Only raft's goroutine calls it, so a read lock of mu suffices.
+func (m *Machine) flushCost() int {
+	if !m.dirty { // no flush would come
+		return 0
+	}
+	c, g := &m.cost, m.overlay.Current
+	r := m.store.acquire()
+	defer m.store.release(r)
+	for _, record := range g.Records[c.records:] {
+		prefix := prefixOf(record.Key)
+		c.pages.touch(r.records.Cursor, prefix, record.Key[len(prefix):])
+	}
+	tasks, liveBytes := m.state.UnsettledTasks(c.tasks, func(prefix, id string, bytes int) {
+		c.pages.touch(r.records.Cursor, prefix, id)
+		c.taskBytes += bytes
+	})
+	c.records, c.tasks = len(g.Records), tasks
+	c.taskBytes = min(c.taskBytes, liveBytes) // short tasks end before the flush
+
+	records := recordCopies*g.Bytes + recordCost*len(g.Records)
+	unsettled := taskCopies*c.taskBytes + objectCost*(m.state.Unsettled()-tasks)
+	return records + unsettled + c.pages.bytes + c.logBytes
+}
+
+// settle writes the scheduler's changed objects to the current generation. The caller must hold mu.
+func (m *Machine) settle() {
+	m.state.Settle()
+	m.cost.tasks, m.cost.taskBytes = 0, 0
+}

@@ -1,0 +1,55 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"farm/scheduler"
+)
+
+// One batch of entries, as in the replay of a log, changes few bytes at first. bbolt's own figures show what the flushes write.
+func TestFlushIsBounded(t *testing.T) {
+	const limit, tasks, perEntry = 512 << 10, 2000, 5
+	id := func(i int) string { return fmt.Sprintf("%016x", uint64(i)*0x9e3779b97f4a7c15) }
+	submit := func(id string, bytes int) scheduler.Command {
+		return &scheduler.Submit{ID: id, Kind: scheduler.Run, Delay: int64(time.Hour), Body: make([]byte, bytes)}
+	}
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
+	defer mustClose(t, m)
+	m.costLimit = limit
+	var written, largest int64
+	m.hook = func(string) {
+		stats := m.store.db.Stats()
+		total := stats.TxStats.GetPageAlloc()
+		largest, written = max(largest, total-written), total
+	}
+	for _, step := range []struct {
+		name    string
+		count   int
+		command func(i int) scheduler.Command
+	}{
+		{"new tasks", tasks, func(i int) scheduler.Command { return submit(id(i), 900) }},
+		{"ends of scattered tasks", 300, func(i int) scheduler.Command { return &scheduler.Cancel{ID: id(i)} }},
+		{"large tasks", 200, func(i int) scheduler.Command { return submit("large"+id(i), 10_000) }},
+		{"small tasks between large ones", 200, func(i int) scheduler.Command { return submit("large"+id(i)+"x", 1) }},
+	} {
+		var batch []*raft.Log
+		for first := 0; first < step.count; first += perEntry {
+			var commands []scheduler.Command
+			for i := range perEntry {
+				commands = append(commands, step.command(first+i))
+			}
+			index := m.Applied() + uint64(len(batch)) + 1
+			batch = append(batch, &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: EncodeEntry(1, commands)})
+		}
+		largest = 0
+		m.ApplyBatch(batch)
+		mustHash(t, m)
+		if most := int64(limit * 3 / 2); largest > most { // the last entry of a generation exceeds the limit
+			t.Errorf("%s: a flush has written %d KiB, want at most %d", step.name, largest>>10, most>>10)
+		}
+	}
+}
