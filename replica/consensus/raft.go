@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/base/sys/budget"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 	// that are slightly behind.
 	cachedEntries = 128
 	cachedBytes   = 32 << 20
+	cachePart     = 32 // divides the memory limit of the Go runtime, for a lower limit on a small node
 )
 
 // Raft is a node of the cluster. Its methods are safe for concurrent use.
@@ -162,7 +165,8 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 		return err
 	}
 	writes := &overlap{guard: r.guard, replicates: r.replicates, spawn: r.loops.Go}
-	if r.log, err = openSizedLog(newCache(writes, cachedEntries, cachedBytes), state, r.config.hooks.keptBytes); err != nil {
+	cached := newCache(writes, cachedEntries, int(min(cachedBytes, budget.PartOfMemory(cachePart))))
+	if r.log, err = openSizedLog(cached, state, r.config.hooks.keptBytes); err != nil {
 		return err
 	}
 	r.log.needed = r.outbound.oldestNeeded

@@ -31,6 +31,9 @@ const (
 	// once more for each KiB.
 	MaxReaderCalls = 200_000
 
+	// memoryParts divides the memory limit of the Go runtime, for lower budgets of answers and of waiting requests on a small node.
+	memoryParts = 4
+
 	// smallAnswer is the size in bytes of an answer that needs no room in a budget.
 	smallAnswer = 1 << 10
 )
@@ -43,13 +46,14 @@ type budgets struct {
 }
 
 func newBudgets() budgets {
+	part := budget.PartOfMemory(memoryParts)
 	return budgets{
-		answers:  budget.New[string](MaxAnswerBytes),
+		answers:  budget.New[string](min(MaxAnswerBytes, part)),
 		chunks:   budget.New[string](MaxReaderChunkBytes),
 		streams:  budget.New[string](MaxReaderStreams),
 		calls:    budget.New[string](MaxReaderCalls),
 		requests: budget.New[string](MaxRequestBytes),
-		waiting:  semaphore.NewWeighted(MaxWaitingRequestBytes),
+		waiting:  semaphore.NewWeighted(min(MaxWaitingRequestBytes, part)),
 	}
 }
 

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
+	"time"
 
 	"farm/internal/base/sys/headroom"
 	"farm/internal/resources/offer"
@@ -16,10 +18,33 @@ import (
 const leastHeapLimit = 64 << 20
 
 // limitHeap makes the process collect garbage before it has used all its memory. Go would let the heap double regardless.
-func limitHeap(m offer.Machine) {
-	if m.Memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(heapLimit(m))
+// Under ulimit -d the threshold follows the threads of the process until ctx ends.
+func limitHeap(ctx context.Context, m offer.Machine) {
+	if m.Memory == 0 || os.Getenv("GOMEMLIMIT") != "" {
+		return
 	}
+	if m.MemorySource != "ulimit -d" {
+		debug.SetMemoryLimit(heapLimit(m))
+		return
+	}
+	debug.SetMemoryLimit(mappedHeapLimit(m))
+	go func() {
+		for tick := time.Tick(time.Second); ; {
+			select {
+			case <-tick:
+				debug.SetMemoryLimit(mappedHeapLimit(m))
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+}
+
+// mappedHeapLimit is heapLimit under ulimit -d, which also counts memory that Go does not manage: the variables of the
+// program, and with cgo a stack of usually 8 MiB for each thread. On a small node these would take all room for the gaps.
+func mappedHeapLimit(m offer.Machine) int64 {
+	available := m.Memory - (mappedBytes() - runtimeBytes("total"))
+	return max(min(heapLimit(m), available/4*3), leastHeapLimit)
 }
 
 // heapLimit leaves a third of the memory for gaps in the heap, and for allocations during a collection.
@@ -78,8 +103,11 @@ const gapPart = 5
 func gapBytes() int64 { return heapBytes("free") + heapBytes("released") }
 
 // heapBytes returns the size of a class of the heap. The class "objects" includes garbage.
-func heapBytes(class string) int64 {
-	sample := []metrics.Sample{{Name: "/memory/classes/heap/" + class + ":bytes"}}
+func heapBytes(class string) int64 { return runtimeBytes("heap/" + class) }
+
+// runtimeBytes returns the size of a class of the memory that Go manages.
+func runtimeBytes(class string) int64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/" + class + ":bytes"}}
 	metrics.Read(sample)
 	return int64(sample[0].Value.Uint64())
 }

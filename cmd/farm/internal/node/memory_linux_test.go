@@ -3,9 +3,13 @@ package node
 import (
 	"math"
 	"runtime/debug"
+	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"farm/internal/base/sys/headroom"
+	"farm/internal/resources/offer"
 )
 
 func TestSoftLimitsRefuseNothing(t *testing.T) {
@@ -30,4 +34,23 @@ func TestBlocksFitBelowTheUlimit(t *testing.T) {
 			t.Errorf("with a limit of %d times the mapped memory: %v", factor, err)
 		}
 	}
+}
+
+// The stacks of new threads count for ulimit -d, so the heap must make room for them.
+func TestHeapLimitFollowsOtherMappings(t *testing.T) {
+	const memory, stacks = 4 << 30, 2 << 30
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	t.Setenv("GOMEMLIMIT", "")
+	synctest.Test(t, func(t *testing.T) {
+		limitHeap(t.Context(), offer.Machine{Memory: memory, MemorySource: "ulimit -d"})
+		block, err := syscall.Mmap(-1, 0, stacks, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_PRIVATE|syscall.MAP_ANON|syscall.MAP_NORESERVE)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Munmap(block)
+		time.Sleep(2 * time.Second)
+		if limit := debug.SetMemoryLimit(-1); limit > (memory-stacks)/4*3 {
+			t.Errorf("the heap may have %d of the remaining %d MiB", limit>>20, (memory-stacks)>>20)
+		}
+	})
 }

@@ -141,7 +141,7 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 		o.AdmitWorkers = firstByte(a.io.In)
 	}
 	machine := offer.Detect()
-	limitHeap(machine)
+	limitHeap(ctx, machine)
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {

@@ -171,7 +171,7 @@ func uniqueName() string {
 }
 
 func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
-	limitHeap(o.machine)
+	limitHeap(ctx, o.machine)
 	refuseLargeValues()
 	limit := openfiles.Current()
 	granted := limit.Grant(openfiles.Needs{Slots: o.slots, Processes: openfiles.ProcessesFor(o.slots), Sandboxed: len(o.allow.Kinds) > 0}, 0)
