@@ -393,3 +393,22 @@ func TestRefusedSetKeepsItsQueueMoving(t *testing.T) {
 		succeeded(t, "a valid request", cl.set("s2", "a", "x", "1").GetTask())
 	})
 }
+
+// A single missing entry can stand for minutes of work, so a rolling update must wait for it.
+func TestNodeIsReadyWhenItHasCaughtUp(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeSecured(t)
+		late := c.followers()[0]
+		release := c.holdBack(late)
+		c.putChunk("a change")
+		for i, n := range c.nodes {
+			if got, want := n.ready(), i != late; got != want {
+				t.Errorf("while node %d is behind, node %d is ready: %v, want %v", late, i, got, want)
+			}
+		}
+		release()
+		if !c.nodes[late].ready() {
+			t.Error("the node is not ready after it has caught up")
+		}
+	})
+}

@@ -28,7 +28,7 @@
 //   - A call that the leader refuses before the log starts again after a barrier (Call.Fail in route).
 //   - A write that can succeed without a command calls Router.AwaitCurrent first.
 //   - The checks of workers and watches use Store.Check.
-//   - For a new token or a backup, any node waits until it has applied as much as the leader (LeaderApplied in peers).
+//   - For a new token, a backup or /readyz, any node waits until it has applied as much as the leader (LeaderApplied in peers).
 //
 // Stale reads and the answers to an Offer have no barrier, so they never prove that something does not exist.
 // behind_test.go holds nodes back with the failpoint log.before-apply.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/net/netutil"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -69,8 +70,9 @@ type Node struct {
 	backups  *backups.Sender
 
 	webAddr string
-	serving atomic.Bool   // the node has started, and is not stopping
-	commits atomic.Uint64 // entries that were applied since the process started
+	probes  singleflight.Group // see ready
+	serving atomic.Bool        // the node has started, and is not stopping
+	commits atomic.Uint64      // entries that were applied since the process started
 
 	listener net.Listener
 	server   *grpc.Server

@@ -1,17 +1,24 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"time"
 
 	"farm/internal/credential"
 	"farm/replica/internal/web"
 )
 
-// MaxReadyLag is the number of committed entries that a ready node may still have to apply.
+// MaxReadyLag has no effect.
+//
+// Deprecated: A ready node has applied all entries that were committed before the probe.
 const MaxReadyLag = 1024
+
+// readyTimeout is the time in which a ready node applies all that the leader had applied at the probe.
+const readyTimeout = 2 * time.Second
 
 // WebConfig configures the HTTP listener, which serves probes, metrics and Config.Pages.
 type WebConfig struct {
@@ -44,12 +51,19 @@ func (c WebConfig) validate() error {
 // HTTP returns the address of the HTTP listener, or "" if the node has none.
 func (n *Node) HTTP() string { return n.webAddr }
 
-// ready reports whether the node can answer calls without delay.
+// ready reports whether the node has caught up with the leader. It asks the leader, because heartbeats do not tell a
+// follower how far it is behind. Probes need no token, so simultaneous ones share a question.
 func (n *Node) ready() bool {
-	if !n.serving.Load() || n.store.LeaderAPI() == "" {
+	if !n.serving.Load() {
 		return false
 	}
-	return n.store.Raft.Stats().CommitIndex <= n.store.FSM.Applied()+MaxReadyLag
+	caughtUp, _, _ := n.probes.Do("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(n.life.Ctx, readyTimeout)
+		defer cancel()
+		goal := n.peers.LeaderApplied(ctx, &n.store.Store)
+		return goal > 0 && n.store.FSM.WaitApplied(ctx, goal) == nil, nil
+	})
+	return caughtUp.(bool)
 }
 
 // listenWeb starts the HTTP listener, if the node has one.
