@@ -22,6 +22,7 @@ const (
 type census struct {
 	taken   int64  // log time
 	last    uint64 // tasks with a higher Order are missing
+	partial bool   // timers are missing; see reader.skipsTimers
 	rows    []liveRow
 	names   []name
 	classes classes
@@ -48,7 +49,7 @@ func (r *reader) census() *census {
 	switch {
 	case c == nil || r.now-c.taken >= censusGrace*lifetime:
 		return r.renewCensus()
-	case r.now-c.taken >= lifetime:
+	case r.now-c.taken >= lifetime && !r.skipsTimers: // Run would count the timers
 		select {
 		case r.index.recount <- r.now:
 		default:
@@ -60,7 +61,7 @@ func (r *reader) census() *census {
 // lastCensus returns the census that queries can share, or nil, and the age at which the next is due.
 func (r *reader) lastCensus() (c *census, lifetime int64) {
 	r.step(func(s *scheduler.State) {
-		if old := r.data.census.Load(); old != nil {
+		if old := r.data.census.Load(); old != nil && (r.skipsTimers || !old.partial) {
 			if n := min(liveTasks(s), len(old.rows)); n > stepTasks {
 				c, lifetime = old, int64(n)*censusAgePerTask
 			}
@@ -80,12 +81,18 @@ func (r *reader) renewCensus() *census {
 	}
 	c, live := &census{taken: r.now, jobs: map[string]*liveJob{}}, 0
 	r.step(func(s *scheduler.State) { c.last, live = s.Order, liveTasks(s) })
-	c.rows = make([]liveRow, 0, live)
+	if !r.skipsTimers {
+		c.rows = make([]liveRow, 0, live)
+	}
 	after := uint64(0)
 	for more := true; more && after < c.last && r.err == nil; {
 		r.step(func(s *scheduler.State) {
 			reasons := s.WaitReasons()
 			after, more = s.LiveFrom(after, stepTasks, func(t *scheduler.TaskRecord) bool {
+				if r.skipsTimers && isTimer(t, s.Clock) {
+					c.partial = true
+					return true
+				}
 				c.add(t, reasons.Of(t))
 				if t.Job != "" && t.State == scheduler.Running {
 					c.jobs[t.Job].stragglers.add(s, t, r.now)
@@ -100,6 +107,9 @@ func (r *reader) renewCensus() *census {
 	}
 	return c
 }
+
+// isTimer reports whether a task waits for the time of its first attempt.
+func isTimer(t *scheduler.TaskRecord, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
 
 func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
 	traits := traitsOf(t, wait)

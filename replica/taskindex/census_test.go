@@ -55,3 +55,24 @@ func TestQueryDoesNotWaitForARecount(t *testing.T) {
 		}
 	})
 }
+
+func TestSearchForProblemsCountsNoTimers(t *testing.T) {
+	f := withBacklog(t)
+	timer := submit("timer", scheduler.TaskOptions{Needs: []string{"label:gpu=1"}})
+	timer.Delay = int64(time.Hour)
+	f.apply(timer)
+	expect := func(when string, want uint64) {
+		t.Helper()
+		o, err := f.index.OverviewOfProblems(t.Context(), nil, f.now)
+		if got := o.GetTasks()["queued"]; err != nil || got != want {
+			t.Errorf("%s, the search has counted %d tasks, want %d: %v", when, got, want, err)
+		}
+	}
+	expect("before the start time", backlog)
+	if got := f.ask(overviewCall, nil).GetOverview().Tasks["queued"]; got != backlog+1 {
+		t.Errorf("the next overview has %d tasks, want %d", got, backlog+1)
+	}
+	f.pass(time.Hour)
+	f.apply(&scheduler.Tick{})
+	expect("at the start time", backlog+1)
+}

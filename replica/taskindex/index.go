@@ -193,6 +193,18 @@ func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token,
 	return reply
 }
 
+// OverviewOfProblems is like Answer for GetOverview, but can leave out the tasks that wait for their start time. They are
+// no problem, and the leader searches for problems every few seconds.
+func (x *Index) OverviewOfProblems(ctx context.Context, token *scheduler.Token, now int64) (*api.Overview, error) {
+	r := x.newReader(ctx, token, now)
+	if r.err != nil {
+		return nil, r.err
+	}
+	r.skipsTimers = true
+	overview := r.overview()
+	return overview, r.err
+}
+
 // Sizes of one step.
 const (
 	stepWork  = 1 << 16 // rows of the table
@@ -224,6 +236,8 @@ type reader struct {
 	shift    int64 // nanoseconds from log time to calendar time
 	indexing bool
 	err      error
+
+	skipsTimers bool // the census may lack the tasks that wait for the time of their first attempt
 }
 
 func (x *Index) newReader(ctx context.Context, token *scheduler.Token, now int64) *reader {

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,12 +19,12 @@ const problemsEvery = 5 * time.Second
 // addProblems adds the problems that the token of a call sees to a status. The status must have only
 // workers that the token sees.
 func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token) error {
-	overview := n.index.Answer(n.life.Ctx, &api.Call{Op: &api.Call_GetOverview{}}, limited, n.indexTime())
-	if overview.Error != nil {
-		return errors.New(overview.Error.Message)
+	overview, err := n.index.OverviewOfProblems(n.life.Ctx, limited, n.indexTime())
+	if err != nil {
+		return err
 	}
-	apiconv.ShiftTimes(overview, n.store.Clock.Shift())
-	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
+	apiconv.ShiftTimes(&api.Reply{Result: &api.Reply_Overview{Overview: overview}}, n.store.Clock.Shift())
+	f := trouble.Facts{Now: overview.Time, Status: v, Overview: overview, Expiry: map[string]int64{}}
 	if limited == nil && trouble.LostChunks(v) > 0 {
 		f.LostUsers = n.values.LostUsers()
 	}
