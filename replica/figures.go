@@ -85,7 +85,7 @@ func (n *Node) describe(v *api.NodeInfo) {
 func (n *Node) memoryShare() func() uint64 {
 	machine := offer.Enforced()
 	machine.Memory = cmp.Or(n.cfg.memory, machine.Memory)
-	isOwn := strings.HasPrefix(machine.MemorySource, "ulimit")
+	isOwn := strings.HasPrefix(machine.MemorySource, "ulimit") || machine.MemorySource == offer.OwnSource
 	return func() uint64 {
 		if isOwn || !n.copies.Report().GetShared() {
 			return uint64(machine.Memory)

@@ -19,7 +19,7 @@ import (
 // message names each limit.
 var ErrLimits = errors.New("limits of this process are too low for a node")
 
-// Smallest resource limits with which a node works. They are in bytes.
+// Smallest resource limits with which a node starts. They are in bytes.
 const (
 	leastFileSize     = 1 << 30
 	leastAddressSpace = 1800 << 20 // the Go runtime reserves most of it, but does not use it

@@ -32,6 +32,7 @@ func TestNodeCheck(t *testing.T) {
 	for _, c := range [][2]string{
 		{"--cpus 4097", "1 to 4096 CPUs"},
 		{"--no-resources --memory 1GiB", "offers nothing"},
+		{"--own-memory 100MiB", "at least 512MiB"},
 		{"--no-work --resource gpu=1", "offers nothing"},
 		{"--patience 25h", "the patience must be 0 to 24h"},
 		{"--config missing", "no such file"},

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -82,4 +84,19 @@ func TestDevOffersTheMachineOnce(t *testing.T) {
 	if state := u.want(0, "", "task", "show", "-o", "{{.state}}", large); state != "queued" {
 		t.Errorf("without the first node, a task with a CPU is %s", state)
 	}
+}
+
+func TestAccountFollowsOwnMemory(t *testing.T) {
+	t.Parallel()
+	ports := portstest.Reserve(t, 3)
+	awaitReady(t, startNode(t.Context(), t, "", "--own-memory", "1GiB", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1], "--http", ports[2]))
+	await(t, "the account has 288 MiB", func() bool {
+		answer, err := http.Get("http://" + ports[2] + "/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		metrics, _ := io.ReadAll(answer.Body)
+		return strings.Contains(string(metrics), fmt.Sprintln(`"memory"}`, float64(288<<20)))
+	})
 }

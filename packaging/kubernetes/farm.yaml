@@ -63,6 +63,7 @@ spec:
             - {name: FARM_NODE_SLOTS, value: "2"}
             - {name: FARM_NODE_CPUS, value: "2"}
             - {name: FARM_NODE_MEMORY, value: 2GiB}
+            - {name: FARM_NODE_OWN_MEMORY, value: 1GiB}
             # For "kubectl exec farm-0 -- farm status".
             - {name: FARM_ADDR, value: "127.0.0.1:7401"}
             - {name: FARM_TOKEN_FILE, value: /etc/farm/farm.secret}

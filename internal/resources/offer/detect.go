@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"farm/internal/resources"
 )
@@ -28,9 +29,25 @@ func (m Machine) String() string {
 // Detect returns the CPUs and the memory of the machine, reduced to the limits of this process.
 func Detect() Machine { return detect(os.DirFS("/"), os.Getenv, runtime.NumCPU()) }
 
-// Enforced is Detect with only the limits that the system enforces: the machine, the control group and ulimit.
-// Tests replace it to get a small machine.
-var Enforced = func() Machine { return detect(os.DirFS("/"), func(string) string { return "" }, runtime.NumCPU()) }
+// Enforced is Detect with only the limits that the system enforces: the machine, the control group and ulimit. The
+// limit of SetOwnMemory counts too. Tests replace Enforced to get a small machine.
+var Enforced = func() Machine {
+	return detect(os.DirFS("/"), func(string) string { return "" }, runtime.NumCPU()).Own()
+}
+
+// OwnSource is the MemorySource of the limit of SetOwnMemory.
+const OwnSource = "--own-memory"
+
+var ownMemory atomic.Int64
+
+// SetOwnMemory states the bytes that this process may use for itself, without the processes of its tasks. 0 means no limit.
+func SetOwnMemory(bytes int64) { ownMemory.Store(bytes) }
+
+// Own returns the machine with the limit of SetOwnMemory.
+func (m Machine) Own() Machine {
+	m.limitMemory(ownMemory.Load(), OwnSource)
+	return m
+}
 
 // detect is Detect with the files below root. usable is the number of CPUs in the affinity mask. A limit that
 // cannot be read does not apply.

@@ -46,7 +46,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"node", "Cluster", "id listen raft advertise advertise-raft join bootstrap-expect secret token patience hold-level"},
 	{"node", "Storage", "data log-store snapshot-entries snapshot-every"},
 	{"worker", "Joining", "join token-file token ssh slurm allocations name"},
-	{machines, "Capacity", "slots cpus memory resource label no-work no-resources"},
+	{machines, "Capacity", "slots cpus memory own-memory resource label no-work no-resources"},
 	{machines, "Programs and commands", "allow grant pass-env hide no-sandbox work-dir cache-size folder-size"},
 	{"worker", "Ending", "lifetime idle-exit drain-timeout patience"},
 	{"node", "Dashboard and HTTP", "http http-cert http-key dashboard-url no-dashboard"},

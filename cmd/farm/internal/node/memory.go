@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -10,9 +11,38 @@ import (
 	"strings"
 	"time"
 
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/base/sys/headroom"
+	"farm/internal/resources"
 	"farm/internal/resources/offer"
 )
+
+// leastNodeMemory is the memory in bytes with which a node survives a full account. A node with less serves small farms, so it still starts.
+const leastNodeMemory = 512 << 20
+
+func ownMemoryFlag(bytes *int64) cli.Flag {
+	return &cli.GenericFlag{
+		Name:  "own-memory",
+		Usage: "fit waiting tasks, namespaces and buffers into `SIZE` of memory, apart from --memory (default: what this process may use)",
+		Value: cmdline.Setter(func(text string) (err error) {
+			if *bytes, err = resources.ParseSize(text); err != nil {
+				return fmt.Errorf("is not valid: %w", err)
+			}
+			if *bytes < leastNodeMemory {
+				return fmt.Errorf("must be at least %s", resources.FormatSize(leastNodeMemory))
+			}
+			return nil
+		}),
+	}
+}
+
+func warnOfLittleMemory(log *slog.Logger) {
+	if m := offer.Enforced(); m.Memory > 0 && m.Memory < leastNodeMemory {
+		log.Warn("a large backlog can end this node: give it more memory", "found", m.String(), "minimum", resources.FormatSize(leastNodeMemory))
+	}
+}
 
 // leastHeapLimit prevents constant collections in a node that has been granted very little memory.
 const leastHeapLimit = 64 << 20

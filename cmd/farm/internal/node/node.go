@@ -45,6 +45,7 @@ type nodeOptions struct {
 	pageOptions
 	offer       offer.Offer // as the flags state it; validate fills in the defaults
 	awaitsInput bool
+	ownMemory   int64 // bytes; 0: not stated
 }
 
 func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
@@ -77,6 +78,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &o.NoWork},
 			&cli.BoolFlag{Name: "await-input", Hidden: true, Usage: "admit workers only after a byte has arrived on standard input", Destination: &o.awaitsInput},
 			&cli.BoolFlag{Name: "no-resources", Usage: "run only tasks that ask for no CPUs, memory or other resources", Destination: &o.NoResources},
+			ownMemoryFlag(&o.ownMemory),
 			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
@@ -141,7 +143,9 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 		o.AdmitWorkers = firstByte(a.io.In)
 	}
 	machine := offer.Detect()
-	limitHeap(ctx, machine)
+	offer.SetOwnMemory(o.ownMemory)
+	warnOfLittleMemory(o.Logger)
+	limitHeap(ctx, machine.Own())
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {

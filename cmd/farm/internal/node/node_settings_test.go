@@ -57,7 +57,7 @@ func TestSettingsCoverAllFlags(t *testing.T) {
 		if _, ok := f.(*cli.DurationFlag); ok {
 			value = "1s"
 		}
-		if other, ok := map[string]string{"label": "a=b", "memory": "1GiB", "cache-size": "1GiB", "folder-size": "1GiB", "resource": "gpu=1"}[name]; ok {
+		if other, ok := map[string]string{"label": "a=b", "memory": "1GiB", "own-memory": "1GiB", "cache-size": "1GiB", "folder-size": "1GiB", "resource": "gpu=1"}[name]; ok {
 			value = other
 		}
 		for file, environment := range map[string]string{fmt.Sprintf("%s = %q", name, value): "", "": "FARM_NODE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value} {
