@@ -2,5 +2,6 @@
 // with 1 GiB each, while the test moves their clocks forward. The results must equal a model, and the
 // memory and the disks of the nodes must level off.
 //
-// By default the test runs with small numbers. The flag -year.full selects the real ones.
+// By default the test runs with small numbers. The flag -year.full selects the real ones, and adds a
+// test of farms whose memory is full.
 package year

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,8 +18,11 @@ import (
 	"farm/tasks"
 )
 
-// nodeMemory is the memory that docs/install.md gives a node, in bytes.
-const nodeMemory = 1 << 30
+// The usual and the least memory that docs/install.md gives a node, in bytes.
+const (
+	nodeMemory      = 1 << 30
+	leastNodeMemory = 512 << 20
+)
 
 // patience limits the real time of one step with all its waits.
 const patience = 6 * time.Minute
@@ -52,18 +56,21 @@ type farm struct {
 	*tasks.Client
 	t     *testing.T
 	nodes *localfarm.Cluster
-	life  context.Context // ends when a node dies, or when a step takes too long
-	stall *time.Timer     // ends life; each step sets it again
+	life  context.Context         // ends when a node dies, or when a step takes too long
+	end   context.CancelCauseFunc // ends life
+	stall *time.Timer             // ends life; each step sets it again
 }
 
-func startFarm(t *testing.T) *farm {
+// startFarm starts nodes with the given bytes of memory and flags.
+func startFarm(t *testing.T, memory int, flags ...string) *farm {
 	life, end := context.WithCancelCause(t.Context())
-	f := &farm{t: t, life: life}
+	f := &farm{t: t, life: life, end: end}
+	f.must(calendar{start: time.Now()}.enter(0)) // an earlier test has moved the clocks
 	var err error
 	f.nodes, err = localfarm.Start(life, localfarm.ClusterOptions{
 		Dir:    t.TempDir(),
-		Binary: f.buildCappedCommand(),
-		Args:   []string{"--no-work"},
+		Binary: f.buildCappedCommand(memory),
+		Args:   flags,
 		Env:    []string{traceCollections},
 		OnExit: func(_ int, err error) { end(err) },
 	})
@@ -89,24 +96,28 @@ func (f *farm) reportCrashes() {
 	}
 }
 
-// buildCappedCommand returns the path of a farm command that dies when it needs more than nodeMemory.
-func (f *farm) buildCappedCommand() string {
+// buildCappedCommand returns the path of a farm command that dies when it needs more than the given bytes.
+func (f *farm) buildCappedCommand(memory int) string {
 	binary, err := localfarm.Build(f.t.TempDir())
 	f.must(err)
-	script := fmt.Sprintf("#!/bin/sh\nulimit -d %d && exec \"${0%%.sh}\" \"$@\"\n", nodeMemory>>10)
+	script := fmt.Sprintf("#!/bin/sh\nulimit -d %d && exec \"${0%%.sh}\" \"$@\"\n", memory>>10)
 	f.must(os.WriteFile(binary+".sh", []byte(script), 0o700))
 	return binary + ".sh"
 }
 
-// serve runs one worker until the test ends.
-func (f *farm) serve(mux *tasks.Mux) {
+// serve runs one worker until the test ends or calls stop.
+func (f *farm) serve(mux *tasks.Mux, slots int) (stop func()) {
+	ctx, cancel := context.WithCancel(f.t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- f.Serve(f.t.Context(), mux, tasks.WorkerOptions{Slots: 64}) }()
-	f.t.Cleanup(func() {
+	go func() { ended <- f.Serve(ctx, mux, tasks.WorkerOptions{Slots: slots}) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
 		if err := <-ended; err != nil {
 			f.t.Errorf("the worker has ended: %v", err)
 		}
 	})
+	f.t.Cleanup(stop)
+	return stop
 }
 
 func (f *farm) must(err error) {
@@ -130,6 +141,22 @@ func (f *farm) await(check func() error) {
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
+}
+
+// awaitCount waits until a count has reached a number. The patience begins again whenever the count rises.
+func (f *farm) awaitCount(what string, want int, count func() int) {
+	f.t.Helper()
+	highest := 0
+	f.await(func() error {
+		if n := count(); n > highest {
+			highest = n
+			f.stall.Reset(patience)
+		}
+		if highest < want {
+			return fmt.Errorf("%s: %d, want %d", what, highest, want)
+		}
+		return nil
+	})
 }
 
 // awaitIdle waits until a queue has no unfinished tasks besides delayed ones.

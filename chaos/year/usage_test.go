@@ -126,8 +126,8 @@ func (f *farm) liveHeap(node int) (mib int, collected bool) {
 	return mib, true
 }
 
-// scrape reads the metrics of a node, like Prometheus.
-func (f *farm) scrape(node int) {
+// scrape returns the metrics of a node, like Prometheus.
+func (f *farm) scrape(node int) string {
 	request, err := http.NewRequestWithContext(f.t.Context(), http.MethodGet, "http://"+f.nodes.HTTPAddrs()[node]+"/metrics", nil)
 	f.must(err)
 	request.Header.Set("Authorization", "Bearer "+f.nodes.Token())
@@ -140,6 +140,7 @@ func (f *farm) scrape(node int) {
 	if answer.StatusCode != http.StatusOK {
 		f.t.Fatalf("node %d answers a scrape with %s: %s", node+1, answer.Status, text)
 	}
+	return string(text)
 }
 
 // disk returns the space that the files of a node occupy.

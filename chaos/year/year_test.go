@@ -85,7 +85,7 @@ type run struct {
 }
 
 func startRun(t *testing.T) *run {
-	r := &run{farm: startFarm(t), size: shortSize}
+	r := &run{farm: startFarm(t, nodeMemory, "--no-work"), size: shortSize}
 	if *fullYear {
 		r.size = fullSize
 	}
@@ -96,7 +96,7 @@ func startRun(t *testing.T) *run {
 			t.Logf("the test has come to step %d", r.step)
 		}
 	})
-	r.serve(r.shop.mux())
+	r.serve(r.shop.mux(), 64)
 	r.startPoller()
 	return r
 }
