@@ -2,10 +2,12 @@ package fsm
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
 
 	"farm/scheduler"
 )
@@ -51,5 +53,15 @@ func TestFlushIsBounded(t *testing.T) {
 		if most := int64(limit * 3 / 2); largest > most { // the last entry of a generation exceeds the limit
 			t.Errorf("%s: a flush has written %d KiB, want at most %d", step.name, largest>>10, most>>10)
 		}
+	}
+}
+
+func TestFieldsOfBbolt(t *testing.T) {
+	stack := reflect.TypeFor[bbolt.Cursor]().Field(stackField)
+	page := stack.Type.Elem().Field(pageField)
+	header := page.Type.Elem()
+	got := fmt.Sprintln(stack.Name, page.Name, header.Field(idField).Name, header.Field(countField).Name, header.Field(overflowField).Name)
+	if want := "stack page id count overflow\n"; got != want {
+		t.Errorf("pageAt reads the fields %q, want %q", got, want)
 	}
 }

@@ -48,11 +48,9 @@ func (p *touchedPages) touch(c *bbolt.Cursor, prefix, rest string) {
 		previous, _ := c.Prev()
 		p.noteGap(prefix, previous, next)
 	}
-	page := pageAt(c)
-	if id := page.FieldByName("id").Uint(); !p.ids[id] {
-		p.ids[id] = true
-		size := int(1+page.FieldByName("overflow").Uint()) * c.Bucket().Tx().DB().Info().PageSize
-		p.bytes += size + pageCost + neighbourCost*int(page.FieldByName("count").Uint())
+	if page := pageAt(c); !p.ids[page.id] {
+		p.ids[page.id] = true
+		p.bytes += page.blocks*c.Bucket().Tx().DB().Info().PageSize + pageCost + page.records*neighbourCost
 	}
 }
 
@@ -66,9 +64,29 @@ func (p *touchedPages) noteGap(prefix string, previous, next []byte) {
 	g.next = append(g.next[:0], next...)
 }
 
-// pageAt returns the header of the page at which the cursor of a read transaction stands. bbolt has no method for it.
-// TestFlushIsBounded fails if another version of bbolt renames the fields.
-func pageAt(c *bbolt.Cursor) reflect.Value {
-	path := reflect.ValueOf(c).Elem().FieldByName("stack")
-	return path.Index(path.Len() - 1).FieldByName("page").Elem()
+// leafPage describes a page with records. Large records make it several blocks of bbolt's page size long.
+type leafPage struct {
+	id              uint64
+	records, blocks int
+}
+
+// The positions of the fields of bbolt that lead from a cursor to its page, for which bbolt has no method. A search by name
+// would take as long as the search for the key. TestFieldsOfBbolt fails if another version of bbolt moves them.
+const (
+	stackField    = 1 // of a cursor
+	pageField     = 0 // of an element of that stack
+	idField       = 0 // of a page, like the next two
+	countField    = 2
+	overflowField = 3
+)
+
+// pageAt returns the page at which the cursor of a read transaction stands.
+func pageAt(c *bbolt.Cursor) leafPage {
+	stack := reflect.ValueOf(c).Elem().Field(stackField)
+	page := stack.Index(stack.Len() - 1).Field(pageField).Elem()
+	return leafPage{
+		id:      page.Field(idField).Uint(),
+		records: int(page.Field(countField).Uint()),
+		blocks:  1 + int(page.Field(overflowField).Uint()),
+	}
 }
