@@ -26,7 +26,8 @@ type costMeter struct {
 	pages     touchedPages
 }
 
-// flushCost returns the cost of the current generation. Only raft's goroutine calls it, so a read lock of mu suffices.
+// flushCost returns the cost of the current generation. The caller must hold mu. For raft's goroutine a read
+// lock suffices, because no other reader uses the meter.
 func (m *Machine) flushCost() int {
 	if !m.dirty { // no flush would come
 		return 0

@@ -12,7 +12,7 @@ import (
 
 const (
 	// commitLimit is the longest time that a commit may take, plus commitLimitPerRecord for each
-	// record and an allowance for the bytes. After that the machine assumes that the disk hangs and
+	// record and an allowance for the bytes of records and pages. After that the machine assumes that the disk hangs and
 	// ends the process, so that a healthy replica can take over.
 	commitLimit          = 5 * time.Second
 	commitLimitPerRecord = 50 * time.Microsecond
@@ -52,11 +52,11 @@ func (m *Machine) flusher() {
 func (m *Machine) writeGeneration() error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	number, p := m.freeze()
+	number, p, pageBytes := m.freeze()
 	if number == 0 {
 		return nil
 	}
-	if err := m.commit(m.store, p, m.overlay.Frozen); err != nil {
+	if err := m.commit(m.store, p, m.overlay.Frozen, pageBytes); err != nil {
 		return err
 	}
 	m.hook("flush: committed")
@@ -69,31 +69,33 @@ func (m *Machine) writeGeneration() error {
 	return nil
 }
 
-// freeze ends the current generation. It returns the number of that generation and the position
-// that it reaches. The number is 0 if nothing changed or the machine has failed.
-func (m *Machine) freeze() (uint64, position) {
+// freeze ends the current generation. It returns the number of that generation, the position that it reaches,
+// and the size of the pages that it touches. The number is 0 if nothing changed or the machine has failed.
+func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.dirty || m.failed() != nil {
-		return 0, position{}
+		return 0, position{}, 0
 	}
+	m.flushCost() // adds the last entry
+	pageBytes = m.cost.pages.bytes
 	m.settle()
 	m.overlay.Freeze()
 	m.cost = costMeter{}
 	m.dirty = false
 	m.generation++
-	return m.generation - 1, m.pos
+	return m.generation - 1, m.pos, pageBytes
 }
 
 // commit writes a generation to a store, and ends the process if the disk hangs. A few records can remove
 // many GiB, so the time begins again whenever the store has read some of them.
-func (m *Machine) commit(to *store, p position, g *overlay.Generation) error {
-	stop := m.watchCommit(len(g.Records), g.Bytes)
+func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes int) error {
+	stop := m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	defer func() { stop() }()
 	m.hook("flush: writing")
 	return to.commit(p, g, func() {
 		stop()
-		stop = m.watchCommit(len(g.Records), g.Bytes)
+		stop = m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	})
 }
 

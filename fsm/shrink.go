@@ -123,7 +123,7 @@ func (m *Machine) copyRecords(to, from *store, keys []string) error {
 		for ; len(keys) > 0 && g.Bytes < flushBytes; keys = keys[1:] {
 			g.Put(keys[0], from.get(keys[0]))
 		}
-		if err := m.commit(to, want.position, g); err != nil {
+		if err := m.commit(to, want.position, g, 0); err != nil {
 			return err
 		}
 	}
