@@ -1,6 +1,9 @@
 package fsm
 
-import "farm/internal/base/sys/budget"
+import (
+	"farm/internal/base/sys/budget"
+	"farm/internal/run/overlay"
+)
 
 // A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then, and bbolt holds a new
 // copy of each page on which a record changes. The cost of a generation is an estimate of that memory, in bytes.
@@ -46,9 +49,12 @@ func (m *Machine) flushCost() int {
 	c.records, c.tasks = len(g.Records), tasks
 	c.taskBytes = min(c.taskBytes, liveBytes) // short tasks end before the flush
 
-	records := recordCopies*g.Bytes + recordCost*len(g.Records)
 	unsettled := taskCopies*c.taskBytes + objectCost*(m.state.Unsettled()-tasks)
-	return records + unsettled + c.pages.bytes + c.logBytes
+	return costOfRecords(g) + unsettled + c.pages.bytes + c.logBytes
+}
+
+func costOfRecords(g *overlay.Generation) int {
+	return recordCopies*g.Bytes + recordCost*len(g.Records)
 }
 
 // settle writes the scheduler's changed objects to the current generation. The caller must hold mu.

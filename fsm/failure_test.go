@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -334,6 +335,22 @@ func TestStuckDisk(t *testing.T) {
 	<-fatal
 	close(release)
 	m.Close()
+}
+
+// A small record beside a large one rewrites both, which takes longer.
+func TestCommitHasTimeForItsPages(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) {}})
+	defer m.Close()
+	m.ApplyBatch(command(1, submit("a", strings.Repeat("x", 128<<10))))
+	mustHash(t, m)
+	m.commitLimit = 0
+	m.hook = func(string) { <-m.reported }
+	m.ApplyBatch(command(2, submit("b", "")))
+	_, _, err := m.Hash(t.Context())
+	_, text, _ := strings.Cut(fmt.Sprint(err), "longer than ")
+	if limit, _ := time.ParseDuration(text); limit < time.Second/8 {
+		t.Errorf("%v, want a limit of a second for each MiB", err)
+	}
 }
 
 // A committed entry that cannot be decoded causes a panic that names the entry and the cause.

@@ -119,11 +119,9 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 func (m *Machine) copyRecords(to, from *store, keys []string) error {
 	want := from.durable.Load()
 	for more := true; more; more = len(keys) > 0 {
-		g := overlay.NewGeneration(nil)
-		for ; len(keys) > 0 && g.Bytes < flushBytes; keys = keys[1:] {
-			g.Put(keys[0], from.get(keys[0]))
-		}
-		if err := m.commit(to, want.position, g, 0); err != nil {
+		g, pageBytes := m.readPortion(to, from, keys)
+		keys = keys[len(g.Records):]
+		if err := m.commit(to, want.position, g, pageBytes); err != nil {
 			return err
 		}
 	}
@@ -159,4 +157,21 @@ func (c contextReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	return c.r.Read(p)
+}
+
+// readPortion reads as many of the first records as one commit to the other store may write. It also returns the size of
+// their pages there. The keys must be distinct.
+func (m *Machine) readPortion(to, from *store, keys []string) (g *overlay.Generation, pageBytes int) {
+	r := to.acquire()
+	defer r.tx.Rollback() // the commit outdates the reader
+	var pages touchedPages
+	g = overlay.NewGeneration(nil)
+	for _, key := range keys {
+		g.Put(key, from.get(key))
+		pages.touch(r.records.Cursor, "", key)
+		if g.Bytes >= flushBytes || costOfRecords(g)+pages.bytes >= m.costLimit {
+			break
+		}
+	}
+	return g, pages.bytes
 }
