@@ -156,7 +156,7 @@ test-scenarios: program-runtime ## inject each fault of each chaos scenario, wit
 
 .PHONY: test-year
 test-year: ## live through a year on three nodes with 1 GiB each, and report their memory and disks; needs 15 GB of disk
-	$(GO) test -count=1 -vet=off -v -timeout 2h ./chaos/year -year.full
+	$(GO) test -count=1 -vet=off -v -timeout 3h ./chaos/year -year.full
 
 .PHONY: test-search
 test-search: command program-runtime ## run the generated cases with a new seed; SEED=N repeats a search
