@@ -48,8 +48,8 @@ func TestFullFarm(t *testing.T) {
 			b.live("restart", b.restartAll)
 			b.live("common start time", b.awaitStart)
 			b.live("outage", b.failEachMail)
-			b.live("common deadline", func() { b.awaitFailed(b.mails / 2) })
-			b.live("restart at the deadline", func() {
+			b.live("common deadline with a restart", func() {
+				b.awaitFailed(b.mails / 2)
 				b.restartAll()
 				b.awaitFailed(b.mails)
 			})
