@@ -397,6 +397,7 @@ type Call struct {
 	//	*Call_GetWork
 	//	*Call_ListChanges
 	//	*Call_ListMapTasks
+	//	*Call_ListMessages
 	//	*Call_Get
 	//	*Call_Set
 	//	*Call_Delete
@@ -618,6 +619,15 @@ func (x *Call) GetListMapTasks() *ListMapTasks {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListMapTasks); ok {
 			return x.ListMapTasks
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListMessages() *ListMessages {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListMessages); ok {
+			return x.ListMessages
 		}
 	}
 	return nil
@@ -1121,6 +1131,10 @@ type Call_ListMapTasks struct {
 	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
 }
 
+type Call_ListMessages struct {
+	ListMessages *ListMessages `protobuf:"bytes,2100,opt,name=list_messages,json=listMessages,proto3,oneof"`
+}
+
 type Call_Get struct {
 	Get *GetKey `protobuf:"bytes,20,opt,name=get,proto3,oneof"`
 }
@@ -1343,6 +1357,8 @@ func (*Call_ListChanges) isCall_Op() {}
 
 func (*Call_ListMapTasks) isCall_Op() {}
 
+func (*Call_ListMessages) isCall_Op() {}
+
 func (*Call_Get) isCall_Op() {}
 
 func (*Call_Set) isCall_Op() {}
@@ -1456,6 +1472,7 @@ type Reply struct {
 	//	*Reply_Attempts
 	//	*Reply_Work
 	//	*Reply_Changes
+	//	*Reply_Messages
 	//	*Reply_Variable
 	//	*Reply_Variables
 	//	*Reply_Namespaces
@@ -1589,6 +1606,15 @@ func (x *Reply) GetChanges() *ChangeList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Changes); ok {
 			return x.Changes
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetMessages() *MessageList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Messages); ok {
+			return x.Messages
 		}
 	}
 	return nil
@@ -1813,6 +1839,10 @@ type Reply_Changes struct {
 	Changes *ChangeList `protobuf:"bytes,224,opt,name=changes,proto3,oneof"`
 }
 
+type Reply_Messages struct {
+	Messages *MessageList `protobuf:"bytes,2100,opt,name=messages,proto3,oneof"`
+}
+
 type Reply_Variable struct {
 	Variable *Variable `protobuf:"bytes,20,opt,name=variable,proto3,oneof"`
 }
@@ -1908,6 +1938,8 @@ func (*Reply_Attempts) isReply_Result() {}
 func (*Reply_Work) isReply_Result() {}
 
 func (*Reply_Changes) isReply_Result() {}
+
+func (*Reply_Messages) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
 
@@ -5050,10 +5082,12 @@ func (x *GetHistory) GetNamespace() string {
 
 // RestoreNamespace creates a new version of a namespace with the items of an earlier version.
 type RestoreNamespace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// Unless it is 0, the task fails if the namespace has another version at its turn. From feature level 8.
+	Expected      uint64 `protobuf:"varint,2100,opt,name=expected,proto3" json:"expected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5105,6 +5139,13 @@ func (x *RestoreNamespace) GetNamespace() string {
 func (x *RestoreNamespace) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *RestoreNamespace) GetExpected() uint64 {
+	if x != nil {
+		return x.Expected
 	}
 	return 0
 }
@@ -9501,6 +9542,7 @@ func (x *Namespace) GetEngine() string {
 type History struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
+	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"` // a task runs in the namespace, or waits for its turn
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9542,6 +9584,13 @@ func (x *History) GetVersions() []*Version {
 	return nil
 }
 
+func (x *History) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
+}
+
 type Version struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -9549,6 +9598,7 @@ type Version struct {
 	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`        // task that created the version
 	Changed       uint64                 `protobuf:"varint,4,opt,name=changed,proto3" json:"changed,omitempty"` // number of items that were set or deleted
 	Restorable    bool                   `protobuf:"varint,5,opt,name=restorable,proto3" json:"restorable,omitempty"`
+	Origin        string                 `protobuf:"bytes,2100,opt,name=origin,proto3" json:"origin,omitempty"` // if the task is a message that the farm still keeps: see ListMessages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9618,6 +9668,122 @@ func (x *Version) GetRestorable() bool {
 	return false
 }
 
+func (x *Version) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+// ListMessages asks for the messages that are due or have failed. It has at most 1,000 names, and needs feature level 8.
+type ListMessages struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Tasks of clients in namespaces. Their messages are their subtasks and the subtasks of those, without timers.
+	Origins       []string `protobuf:"bytes,1,rep,name=origins,proto3" json:"origins,omitempty"`
+	Namespaces    []string `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // receivers; each adds at most one due and one failed message
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMessages) Reset() {
+	*x = ListMessages{}
+	mi := &file_farm_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMessages) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMessages) ProtoMessage() {}
+
+func (x *ListMessages) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
+func (*ListMessages) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *ListMessages) GetOrigins() []string {
+	if x != nil {
+		return x.Origins
+	}
+	return nil
+}
+
+func (x *ListMessages) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+// MessageList is the answer to ListMessages.
+type MessageList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Due   uint64                 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
+	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
+	// no longer keeps the message, or if the token does not apply to it.
+	Failed        []*Task `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MessageList) Reset() {
+	*x = MessageList{}
+	mi := &file_farm_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MessageList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MessageList) ProtoMessage() {}
+
+func (x *MessageList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
+func (*MessageList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *MessageList) GetDue() uint64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
+func (x *MessageList) GetFailed() []*Task {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
 type VariableInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -9630,7 +9796,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9642,7 +9808,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9655,7 +9821,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9697,7 +9863,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9709,7 +9875,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9722,7 +9888,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Declaration) GetName() string {
@@ -9811,7 +9977,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9823,7 +9989,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9836,7 +10002,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Job) GetId() string {
@@ -10224,7 +10390,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10236,7 +10402,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10249,7 +10415,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobWorker) GetId() string {
@@ -10307,7 +10473,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10485,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10498,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Straggler) GetJob() string {
@@ -10429,7 +10595,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10441,7 +10607,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10454,7 +10620,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobWait) GetCause() string {
@@ -10524,7 +10690,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10536,7 +10702,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10549,7 +10715,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10569,7 +10735,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10581,7 +10747,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10594,7 +10760,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10641,7 +10807,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10653,7 +10819,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10666,7 +10832,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Status) GetLeader() string {
@@ -10829,7 +10995,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10841,7 +11007,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10854,7 +11020,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -10895,7 +11061,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10907,7 +11073,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10920,7 +11086,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -10952,7 +11118,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10964,7 +11130,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10977,7 +11143,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Problem) GetKind() string {
@@ -11034,7 +11200,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11046,7 +11212,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11059,7 +11225,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -11100,7 +11266,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11112,7 +11278,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11125,7 +11291,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -11178,7 +11344,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11190,7 +11356,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11203,7 +11369,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -11437,7 +11603,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11449,7 +11615,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11462,7 +11628,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -11514,7 +11680,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11526,7 +11692,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11539,7 +11705,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11592,7 +11758,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11604,7 +11770,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11617,7 +11783,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 type FenceRequest struct {
@@ -11629,7 +11795,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11641,7 +11807,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11654,7 +11820,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11673,7 +11839,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11685,7 +11851,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11698,7 +11864,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11716,7 +11882,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11728,7 +11894,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11741,7 +11907,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 type TidyReply struct {
@@ -11752,7 +11918,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11764,7 +11930,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11777,7 +11943,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -11792,7 +11958,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11804,7 +11970,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11817,7 +11983,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -11862,7 +12028,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11874,7 +12040,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11887,7 +12053,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12023,7 +12189,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12035,7 +12201,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12048,7 +12214,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SetAside) GetWork() string {
@@ -12097,7 +12263,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12109,7 +12275,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12122,7 +12288,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -12161,7 +12327,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12173,7 +12339,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12186,7 +12352,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -12273,7 +12439,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12285,7 +12451,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12298,7 +12464,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Output) GetTask() string {
@@ -12349,7 +12515,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12361,7 +12527,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12374,7 +12540,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Progress) GetTask() string {
@@ -12435,7 +12601,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12447,7 +12613,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12460,7 +12626,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12576,7 +12742,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12588,7 +12754,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12601,7 +12767,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12689,7 +12855,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12701,7 +12867,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12714,7 +12880,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12770,7 +12936,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12782,7 +12948,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12795,7 +12961,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -12821,7 +12987,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12833,7 +12999,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12846,7 +13012,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -12886,7 +13052,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +13064,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +13077,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13038,7 +13204,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13050,7 +13216,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13063,7 +13229,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -13098,7 +13264,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13110,7 +13276,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13123,7 +13289,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -13148,7 +13314,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13160,7 +13326,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13173,7 +13339,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 type Location struct {
@@ -13189,7 +13355,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13201,7 +13367,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13214,7 +13380,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Location) GetCluster() string {
@@ -13262,7 +13428,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13274,7 +13440,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13287,7 +13453,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Piece) GetData() []byte {
@@ -13311,7 +13477,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13323,7 +13489,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13336,7 +13502,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -13394,7 +13560,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13406,7 +13572,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13419,7 +13585,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Complete) GetTask() string {
@@ -13584,7 +13750,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13596,7 +13762,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13609,7 +13775,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13666,7 +13832,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13678,7 +13844,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13691,7 +13857,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Item) GetKey() string {
@@ -13733,7 +13899,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13745,7 +13911,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13758,7 +13924,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -13792,7 +13958,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13804,7 +13970,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13817,7 +13983,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -13866,7 +14032,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13878,7 +14044,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13891,7 +14057,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Executable) GetArch() string {
@@ -13919,7 +14085,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13931,7 +14097,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13944,7 +14110,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -13979,7 +14145,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13991,7 +14157,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14004,7 +14170,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14040,7 +14206,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14052,7 +14218,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14065,7 +14231,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -14106,7 +14272,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14118,7 +14284,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14131,7 +14297,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -14159,7 +14325,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14171,7 +14337,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14184,7 +14350,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -14220,7 +14386,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14232,7 +14398,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14245,7 +14411,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -14286,7 +14452,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14298,7 +14464,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14311,7 +14477,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -14342,7 +14508,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14354,7 +14520,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14367,7 +14533,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -14545,7 +14711,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14557,7 +14723,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14570,7 +14736,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14655,7 +14821,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14667,7 +14833,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14680,7 +14846,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Assign) GetTask() string {
@@ -14999,7 +15165,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15011,7 +15177,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15024,7 +15190,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Dependency) GetTask() string {
@@ -15083,7 +15249,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15095,7 +15261,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15108,7 +15274,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -15148,7 +15314,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15160,7 +15326,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15173,7 +15339,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Shared) GetOwn() string {
@@ -15222,7 +15388,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15234,7 +15400,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15247,7 +15413,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -15276,7 +15442,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15288,7 +15454,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15301,7 +15467,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -15337,7 +15503,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15349,7 +15515,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15362,7 +15528,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -15399,7 +15565,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15411,7 +15577,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15424,7 +15590,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -15471,7 +15637,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15483,7 +15649,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15496,7 +15662,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Commit) GetId() string {
@@ -15539,7 +15705,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15551,7 +15717,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15564,7 +15730,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15615,7 +15781,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15627,7 +15793,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15640,7 +15806,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15682,7 +15848,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15694,7 +15860,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15707,7 +15873,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15735,7 +15901,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15747,7 +15913,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15760,7 +15926,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15793,7 +15959,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15805,7 +15971,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15818,7 +15984,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -15877,7 +16043,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15889,7 +16055,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15902,7 +16068,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -15956,7 +16122,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15968,7 +16134,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15981,7 +16147,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 type RemoveRequest struct {
@@ -15993,7 +16159,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16005,7 +16171,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16018,7 +16184,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -16039,7 +16205,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16051,7 +16217,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16064,7 +16230,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -16096,7 +16262,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16108,7 +16274,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16121,7 +16287,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 type TrustReply struct {
@@ -16133,7 +16299,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16145,7 +16311,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16158,7 +16324,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -16182,7 +16348,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16194,7 +16360,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16207,7 +16373,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Security) GetMode() string {
@@ -16260,7 +16426,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16272,7 +16438,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16285,7 +16451,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Token) GetId() string {
@@ -16391,7 +16557,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16403,7 +16569,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16416,7 +16582,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -16450,7 +16616,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16462,7 +16628,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16475,7 +16641,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -16494,7 +16660,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16506,7 +16672,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16519,7 +16685,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16538,7 +16704,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16550,7 +16716,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16563,7 +16729,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16585,7 +16751,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16597,7 +16763,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16610,7 +16776,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16637,7 +16803,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16649,7 +16815,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16662,7 +16828,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16682,7 +16848,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16694,7 +16860,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16707,7 +16873,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16726,7 +16892,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16738,7 +16904,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16751,7 +16917,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16775,7 +16941,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16787,7 +16953,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16800,7 +16966,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -16855,7 +17021,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16867,7 +17033,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16880,7 +17046,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -16899,7 +17065,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16911,7 +17077,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16924,7 +17090,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -16937,7 +17103,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16949,7 +17115,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16962,7 +17128,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -16984,7 +17150,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16996,7 +17162,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17009,7 +17175,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Enroll) GetNode() string {
@@ -17042,7 +17208,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17054,7 +17220,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17067,7 +17233,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -17080,7 +17246,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17092,7 +17258,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17105,7 +17271,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17124,7 +17290,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xa0\x1b\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xdf\x1b\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -17143,7 +17309,8 @@ const file_farm_proto_rawDesc = "" +
 	"\rlist_attempts\x18\xde\x01 \x01(\v2\x15.farm.v1.ListAttemptsH\x00R\flistAttempts\x12.\n" +
 	"\bget_work\x18\xdf\x01 \x01(\v2\x10.farm.v1.GetWorkH\x00R\agetWork\x12:\n" +
 	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x12>\n" +
-	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12#\n" +
+	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
+	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
 	"\x03set\x18\x15 \x01(\v2\x0f.farm.v1.SetKeyH\x00R\x03set\x12,\n" +
 	"\x06delete\x18\x16 \x01(\v2\x12.farm.v1.DeleteKeyH\x00R\x06delete\x12B\n" +
@@ -17204,8 +17371,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\xfa\n" +
-	"\n" +
+	"\x02op\"\xaf\v\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -17216,7 +17382,8 @@ const file_farm_proto_rawDesc = "" +
 	"\boverview\x18\xdd\x01 \x01(\v2\x11.farm.v1.OverviewH\x00R\boverview\x124\n" +
 	"\battempts\x18\xde\x01 \x01(\v2\x15.farm.v1.AttemptSpansH\x00R\battempts\x12(\n" +
 	"\x04work\x18\xdf\x01 \x01(\v2\x11.farm.v1.TaskWorkH\x00R\x04work\x120\n" +
-	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x12/\n" +
+	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x123\n" +
+	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
 	"\n" +
@@ -17516,11 +17683,12 @@ const file_farm_proto_rawDesc = "" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"*\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"Z\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"w\n" +
 	"\x10RestoreNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"Q\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1b\n" +
+	"\bexpected\x18\xb4\x10 \x01(\x04R\bexpected\"Q\n" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -17946,9 +18114,10 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\v2\x15.farm.v1.VariableInfoR\tvariables\x128\n" +
 	"\fdeclarations\x18\v \x03(\v2\x14.farm.v1.DeclarationR\fdeclarations\x12%\n" +
 	"\x06stored\x18\f \x03(\v2\r.farm.v1.ItemR\x06stored\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\"7\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\"L\n" +
 	"\aHistory\x12,\n" +
-	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\"\x83\x01\n" +
+	"\bversions\x18\x01 \x03(\v2\x10.farm.v1.VersionR\bversions\x12\x13\n" +
+	"\x04busy\x18\xb4\x10 \x01(\bR\x04busy\"\x9c\x01\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04made\x18\x02 \x01(\x03R\x04made\x12\x12\n" +
@@ -17956,7 +18125,16 @@ const file_farm_proto_rawDesc = "" +
 	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x1e\n" +
 	"\n" +
 	"restorable\x18\x05 \x01(\bR\n" +
-	"restorable\"f\n" +
+	"restorable\x12\x17\n" +
+	"\x06origin\x18\xb4\x10 \x01(\tR\x06origin\"H\n" +
+	"\fListMessages\x12\x18\n" +
+	"\aorigins\x18\x01 \x03(\tR\aorigins\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\tR\n" +
+	"namespaces\"F\n" +
+	"\vMessageList\x12\x10\n" +
+	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
+	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\"f\n" +
 	"\fVariableInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -18693,7 +18871,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 199)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 201)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18796,108 +18974,110 @@ var file_farm_proto_goTypes = []any{
 	(*Namespace)(nil),         // 98: farm.v1.Namespace
 	(*History)(nil),           // 99: farm.v1.History
 	(*Version)(nil),           // 100: farm.v1.Version
-	(*VariableInfo)(nil),      // 101: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 102: farm.v1.Declaration
-	(*Job)(nil),               // 103: farm.v1.Job
-	(*JobWorker)(nil),         // 104: farm.v1.JobWorker
-	(*Straggler)(nil),         // 105: farm.v1.Straggler
-	(*JobWait)(nil),           // 106: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 107: farm.v1.RemoveJob
-	(*JobList)(nil),           // 108: farm.v1.JobList
-	(*Status)(nil),            // 109: farm.v1.Status
-	(*Retention)(nil),         // 110: farm.v1.Retention
-	(*QueueRetention)(nil),    // 111: farm.v1.QueueRetention
-	(*Problem)(nil),           // 112: farm.v1.Problem
-	(*LimitUsage)(nil),        // 113: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 114: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 115: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 116: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 117: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 118: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 119: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 120: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 121: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 122: farm.v1.TidyReply
-	(*Mark)(nil),              // 123: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 124: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 125: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 126: farm.v1.WatchRequest
-	(*Event)(nil),             // 127: farm.v1.Event
-	(*Output)(nil),            // 128: farm.v1.Output
-	(*Progress)(nil),          // 129: farm.v1.Progress
-	(*FromWorker)(nil),        // 130: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 131: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 132: farm.v1.CheckpointReply
-	(*Use)(nil),               // 133: farm.v1.Use
-	(*Slots)(nil),             // 134: farm.v1.Slots
-	(*Hello)(nil),             // 135: farm.v1.Hello
-	(*Resources)(nil),         // 136: farm.v1.Resources
-	(*Usage)(nil),             // 137: farm.v1.Usage
-	(*LocateRequest)(nil),     // 138: farm.v1.LocateRequest
-	(*Location)(nil),          // 139: farm.v1.Location
-	(*Piece)(nil),             // 140: farm.v1.Piece
-	(*AttemptRef)(nil),        // 141: farm.v1.AttemptRef
-	(*Complete)(nil),          // 142: farm.v1.Complete
-	(*Condition)(nil),         // 143: farm.v1.Condition
-	(*Item)(nil),              // 144: farm.v1.Item
-	(*Manifest)(nil),          // 145: farm.v1.Manifest
-	(*Attachments)(nil),       // 146: farm.v1.Attachments
-	(*Executable)(nil),        // 147: farm.v1.Executable
-	(*OfferParts)(nil),        // 148: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 149: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 150: farm.v1.PutParts
-	(*PartsKept)(nil),         // 151: farm.v1.PartsKept
-	(*GetParts)(nil),          // 152: farm.v1.GetParts
-	(*PartsFound)(nil),        // 153: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 154: farm.v1.ToWorker
-	(*Instruction)(nil),       // 155: farm.v1.Instruction
-	(*Welcome)(nil),           // 156: farm.v1.Welcome
-	(*Assign)(nil),            // 157: farm.v1.Assign
-	(*Dependency)(nil),        // 158: farm.v1.Dependency
-	(*Load)(nil),              // 159: farm.v1.Load
-	(*Shared)(nil),            // 160: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 161: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 162: farm.v1.Stamp
-	(*Access)(nil),            // 163: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 164: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 165: farm.v1.Commit
-	(*ReadVariables)(nil),     // 166: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 167: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 168: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 169: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 170: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 171: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 172: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 173: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 174: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 175: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 176: farm.v1.TrustReply
-	(*Security)(nil),          // 177: farm.v1.Security
-	(*Token)(nil),             // 178: farm.v1.Token
-	(*CreateToken)(nil),       // 179: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 180: farm.v1.ListTokens
-	(*TokenList)(nil),         // 181: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 182: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 183: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 184: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 185: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 186: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 187: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 188: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 189: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 190: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 191: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 192: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 193: farm.v1.BackupData
-	nil,                       // 194: farm.v1.Work.ArgsEntry
-	nil,                       // 195: farm.v1.Work.FilesEntry
-	nil,                       // 196: farm.v1.Submit.ResourcesEntry
-	nil,                       // 197: farm.v1.JobSpec.FilesEntry
-	nil,                       // 198: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 199: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 200: farm.v1.Overview.TasksEntry
-	nil,                       // 201: farm.v1.TaskWork.FilesEntry
-	nil,                       // 202: farm.v1.Resources.CountedEntry
+	(*ListMessages)(nil),      // 101: farm.v1.ListMessages
+	(*MessageList)(nil),       // 102: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 103: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 104: farm.v1.Declaration
+	(*Job)(nil),               // 105: farm.v1.Job
+	(*JobWorker)(nil),         // 106: farm.v1.JobWorker
+	(*Straggler)(nil),         // 107: farm.v1.Straggler
+	(*JobWait)(nil),           // 108: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 109: farm.v1.RemoveJob
+	(*JobList)(nil),           // 110: farm.v1.JobList
+	(*Status)(nil),            // 111: farm.v1.Status
+	(*Retention)(nil),         // 112: farm.v1.Retention
+	(*QueueRetention)(nil),    // 113: farm.v1.QueueRetention
+	(*Problem)(nil),           // 114: farm.v1.Problem
+	(*LimitUsage)(nil),        // 115: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 116: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 117: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 118: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 119: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 120: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 121: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 122: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 123: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 124: farm.v1.TidyReply
+	(*Mark)(nil),              // 125: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 126: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 127: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 128: farm.v1.WatchRequest
+	(*Event)(nil),             // 129: farm.v1.Event
+	(*Output)(nil),            // 130: farm.v1.Output
+	(*Progress)(nil),          // 131: farm.v1.Progress
+	(*FromWorker)(nil),        // 132: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 133: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 134: farm.v1.CheckpointReply
+	(*Use)(nil),               // 135: farm.v1.Use
+	(*Slots)(nil),             // 136: farm.v1.Slots
+	(*Hello)(nil),             // 137: farm.v1.Hello
+	(*Resources)(nil),         // 138: farm.v1.Resources
+	(*Usage)(nil),             // 139: farm.v1.Usage
+	(*LocateRequest)(nil),     // 140: farm.v1.LocateRequest
+	(*Location)(nil),          // 141: farm.v1.Location
+	(*Piece)(nil),             // 142: farm.v1.Piece
+	(*AttemptRef)(nil),        // 143: farm.v1.AttemptRef
+	(*Complete)(nil),          // 144: farm.v1.Complete
+	(*Condition)(nil),         // 145: farm.v1.Condition
+	(*Item)(nil),              // 146: farm.v1.Item
+	(*Manifest)(nil),          // 147: farm.v1.Manifest
+	(*Attachments)(nil),       // 148: farm.v1.Attachments
+	(*Executable)(nil),        // 149: farm.v1.Executable
+	(*OfferParts)(nil),        // 150: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 151: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 152: farm.v1.PutParts
+	(*PartsKept)(nil),         // 153: farm.v1.PartsKept
+	(*GetParts)(nil),          // 154: farm.v1.GetParts
+	(*PartsFound)(nil),        // 155: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 156: farm.v1.ToWorker
+	(*Instruction)(nil),       // 157: farm.v1.Instruction
+	(*Welcome)(nil),           // 158: farm.v1.Welcome
+	(*Assign)(nil),            // 159: farm.v1.Assign
+	(*Dependency)(nil),        // 160: farm.v1.Dependency
+	(*Load)(nil),              // 161: farm.v1.Load
+	(*Shared)(nil),            // 162: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 163: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 164: farm.v1.Stamp
+	(*Access)(nil),            // 165: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 166: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 167: farm.v1.Commit
+	(*ReadVariables)(nil),     // 168: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 169: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 170: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 171: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 172: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 173: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 174: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 175: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 176: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 177: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 178: farm.v1.TrustReply
+	(*Security)(nil),          // 179: farm.v1.Security
+	(*Token)(nil),             // 180: farm.v1.Token
+	(*CreateToken)(nil),       // 181: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 182: farm.v1.ListTokens
+	(*TokenList)(nil),         // 183: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 184: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 185: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 186: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 187: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 188: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 189: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 190: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 191: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 192: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 193: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 194: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 195: farm.v1.BackupData
+	nil,                       // 196: farm.v1.Work.ArgsEntry
+	nil,                       // 197: farm.v1.Work.FilesEntry
+	nil,                       // 198: farm.v1.Submit.ResourcesEntry
+	nil,                       // 199: farm.v1.JobSpec.FilesEntry
+	nil,                       // 200: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 201: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 202: farm.v1.Overview.TasksEntry
+	nil,                       // 203: farm.v1.TaskWork.FilesEntry
+	nil,                       // 204: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -18913,308 +19093,311 @@ var file_farm_proto_depIdxs = []int32{
 	89,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
 	91,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
 	95,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	41,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	42,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	43,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	44,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	45,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	46,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	47,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	48,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	49,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	50,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	166, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	165, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	51,  // 25: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	54,  // 26: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	58,  // 27: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	59,  // 28: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	61,  // 29: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	60,  // 30: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	107, // 31: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	65,  // 32: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	66,  // 33: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	62,  // 34: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	63,  // 35: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	67,  // 36: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	31,  // 37: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	32,  // 38: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 39: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 40: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 41: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 42: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 43: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 44: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	26,  // 45: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	27,  // 46: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 47: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	29,  // 48: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	68,  // 49: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	69,  // 50: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 51: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	179, // 52: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	180, // 53: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	182, // 54: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	184, // 55: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	183, // 56: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	185, // 57: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	188, // 58: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	189, // 59: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	190, // 60: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	191, // 61: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	114, // 62: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 63: farm.v1.Reply.error:type_name -> farm.v1.Error
-	70,  // 64: farm.v1.Reply.task:type_name -> farm.v1.Task
-	78,  // 65: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	82,  // 66: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	87,  // 67: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	90,  // 68: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	92,  // 69: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	96,  // 70: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	167, // 71: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	97,  // 72: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	98,  // 73: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	99,  // 74: farm.v1.Reply.history:type_name -> farm.v1.History
-	52,  // 75: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	103, // 76: farm.v1.Reply.job:type_name -> farm.v1.Job
-	108, // 77: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	76,  // 78: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	65,  // 79: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	109, // 80: farm.v1.Reply.status:type_name -> farm.v1.Status
-	34,  // 81: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 82: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 83: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 84: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	25,  // 85: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	124, // 86: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 87: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	177, // 88: farm.v1.Reply.security:type_name -> farm.v1.Security
-	181, // 89: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	186, // 90: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 91: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 92: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	194, // 93: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	42,  // 94: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	195, // 95: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	79,  // 96: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 97: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 98: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 99: farm.v1.Submit.work:type_name -> farm.v1.Work
-	30,  // 100: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	196, // 101: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	146, // 102: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 103: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 104: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 105: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 106: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 107: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 108: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 109: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	24,  // 110: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 111: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	33,  // 112: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	33,  // 113: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	35,  // 114: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	33,  // 115: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	33,  // 116: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	36,  // 117: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	145, // 118: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	144, // 119: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	53,  // 120: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	55,  // 121: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	197, // 122: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	146, // 123: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	198, // 124: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	56,  // 125: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	57,  // 126: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	57,  // 127: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	72,  // 128: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	75,  // 129: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	75,  // 130: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	145, // 131: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	145, // 132: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	129, // 133: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	71,  // 134: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 135: farm.v1.Task.options:type_name -> farm.v1.Submit
-	145, // 136: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	199, // 137: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 138: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 139: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	74,  // 140: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	72,  // 141: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	137, // 142: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	72,  // 143: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	75,  // 144: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	75,  // 145: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	145, // 146: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 147: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	74,  // 148: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	72,  // 149: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	77,  // 150: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	72,  // 151: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	70,  // 152: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	79,  // 153: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	40,  // 154: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	200, // 155: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	83,  // 156: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	84,  // 157: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	85,  // 158: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	84,  // 159: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	105, // 160: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	88,  // 161: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	137, // 162: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 163: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	201, // 164: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	146, // 165: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	93,  // 166: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	94,  // 167: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	145, // 168: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	98,  // 169: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	101, // 170: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	102, // 171: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	144, // 172: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	100, // 173: farm.v1.History.versions:type_name -> farm.v1.Version
-	55,  // 174: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	64,  // 175: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	106, // 176: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	105, // 177: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	104, // 178: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	103, // 179: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	115, // 180: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	124, // 181: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	35,  // 182: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	177, // 183: farm.v1.Status.security:type_name -> farm.v1.Security
-	112, // 184: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	110, // 185: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	111, // 186: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	123, // 187: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	169, // 188: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	113, // 189: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	116, // 190: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	136, // 191: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	136, // 192: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	125, // 193: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	128, // 194: farm.v1.Event.output:type_name -> farm.v1.Output
-	129, // 195: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	70,  // 196: farm.v1.Event.task:type_name -> farm.v1.Task
-	135, // 197: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	142, // 198: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	141, // 199: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	141, // 200: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	128, // 201: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	129, // 202: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	134, // 203: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	131, // 204: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	133, // 205: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	145, // 206: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 207: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	145, // 208: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	141, // 209: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	141, // 210: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	136, // 211: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	202, // 212: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 213: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	144, // 214: farm.v1.Complete.put:type_name -> farm.v1.Item
-	73,  // 215: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 216: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	163, // 217: farm.v1.Complete.access:type_name -> farm.v1.Access
-	143, // 218: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	145, // 219: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	137, // 220: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	145, // 221: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	145, // 222: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	147, // 223: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	145, // 224: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	145, // 225: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	145, // 226: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	145, // 227: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	145, // 228: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 229: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 230: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 231: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	155, // 232: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	156, // 233: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	157, // 234: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	141, // 235: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	141, // 236: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	141, // 237: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	141, // 238: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	132, // 239: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	156, // 240: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 241: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	159, // 242: farm.v1.Assign.load:type_name -> farm.v1.Load
-	160, // 243: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	145, // 244: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	158, // 245: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	136, // 246: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	146, // 247: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	145, // 248: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	144, // 249: farm.v1.Load.items:type_name -> farm.v1.Item
-	161, // 250: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	141, // 251: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	162, // 252: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	144, // 253: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	162, // 254: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	164, // 255: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 256: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	144, // 257: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	163, // 258: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 259: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	162, // 260: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	162, // 261: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	168, // 262: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 263: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 264: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	169, // 265: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	169, // 266: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 267: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	178, // 268: farm.v1.Security.token:type_name -> farm.v1.Token
-	178, // 269: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	178, // 270: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	187, // 271: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 272: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 273: farm.v1.Farm.One:input_type -> farm.v1.Call
-	126, // 274: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	192, // 275: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	130, // 276: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	138, // 277: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	140, // 278: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	148, // 279: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	150, // 280: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	152, // 281: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	117, // 282: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	152, // 283: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	119, // 284: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	121, // 285: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	170, // 286: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	171, // 287: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	173, // 288: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	172, // 289: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	175, // 290: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 291: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 292: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	127, // 293: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	193, // 294: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	154, // 295: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	139, // 296: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	140, // 297: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	149, // 298: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	151, // 299: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	153, // 300: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	118, // 301: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	153, // 302: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	120, // 303: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	122, // 304: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	115, // 305: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	174, // 306: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	174, // 307: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	174, // 308: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	176, // 309: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	291, // [291:310] is the sub-list for method output_type
-	272, // [272:291] is the sub-list for method input_type
-	272, // [272:272] is the sub-list for extension type_name
-	272, // [272:272] is the sub-list for extension extendee
-	0,   // [0:272] is the sub-list for field type_name
+	101, // 13: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	41,  // 14: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	42,  // 15: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	43,  // 16: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	44,  // 17: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	45,  // 18: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	46,  // 19: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	47,  // 20: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	48,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	49,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	50,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	168, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	167, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	51,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	54,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	58,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	59,  // 29: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	61,  // 30: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	60,  // 31: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	109, // 32: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	65,  // 33: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	66,  // 34: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	62,  // 35: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	63,  // 36: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	67,  // 37: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	31,  // 38: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	32,  // 39: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	13,  // 40: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	14,  // 41: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	20,  // 42: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	21,  // 43: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	22,  // 44: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	23,  // 45: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	26,  // 46: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	27,  // 47: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	28,  // 48: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	29,  // 49: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	68,  // 50: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	69,  // 51: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 52: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	181, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	182, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	184, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	186, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	185, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	187, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	190, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	191, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	192, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	193, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	116, // 63: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 64: farm.v1.Reply.error:type_name -> farm.v1.Error
+	70,  // 65: farm.v1.Reply.task:type_name -> farm.v1.Task
+	78,  // 66: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	82,  // 67: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	87,  // 68: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	90,  // 69: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	92,  // 70: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	102, // 71: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	96,  // 72: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	169, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	97,  // 74: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	98,  // 75: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	99,  // 76: farm.v1.Reply.history:type_name -> farm.v1.History
+	52,  // 77: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	105, // 78: farm.v1.Reply.job:type_name -> farm.v1.Job
+	110, // 79: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	76,  // 80: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	65,  // 81: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	111, // 82: farm.v1.Reply.status:type_name -> farm.v1.Status
+	34,  // 83: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 84: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 85: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 86: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	25,  // 87: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	126, // 88: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 89: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	179, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
+	183, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	188, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 93: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 94: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	196, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	42,  // 96: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	197, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	79,  // 98: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 99: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 100: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 101: farm.v1.Submit.work:type_name -> farm.v1.Work
+	30,  // 102: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	198, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	148, // 104: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 105: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 106: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 107: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 108: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 109: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 110: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 111: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	24,  // 112: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 113: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	33,  // 114: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	33,  // 115: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	35,  // 116: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	33,  // 117: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	33,  // 118: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	36,  // 119: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	147, // 120: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	146, // 121: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	53,  // 122: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	55,  // 123: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	199, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	148, // 125: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	200, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	56,  // 127: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	57,  // 128: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	57,  // 129: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	72,  // 130: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	75,  // 131: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	75,  // 132: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	147, // 133: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	147, // 134: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	131, // 135: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	71,  // 136: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 137: farm.v1.Task.options:type_name -> farm.v1.Submit
+	147, // 138: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	201, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 140: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 141: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	74,  // 142: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	72,  // 143: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	139, // 144: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	72,  // 145: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	75,  // 146: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	75,  // 147: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	147, // 148: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 149: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	74,  // 150: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	72,  // 151: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	77,  // 152: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	72,  // 153: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	70,  // 154: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	79,  // 155: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	40,  // 156: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	85,  // 160: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	84,  // 161: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	107, // 162: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	88,  // 163: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	139, // 164: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 165: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	203, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	148, // 167: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	93,  // 168: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	94,  // 169: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	147, // 170: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	98,  // 171: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	103, // 172: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	104, // 173: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	146, // 174: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	100, // 175: farm.v1.History.versions:type_name -> farm.v1.Version
+	70,  // 176: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	55,  // 177: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	64,  // 178: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	108, // 179: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	107, // 180: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	106, // 181: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	105, // 182: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	117, // 183: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	126, // 184: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	35,  // 185: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	179, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
+	114, // 187: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	112, // 188: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	113, // 189: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	125, // 190: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	171, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	115, // 192: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	118, // 193: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	138, // 194: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	138, // 195: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	127, // 196: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	130, // 197: farm.v1.Event.output:type_name -> farm.v1.Output
+	131, // 198: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	70,  // 199: farm.v1.Event.task:type_name -> farm.v1.Task
+	137, // 200: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	144, // 201: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	143, // 202: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	143, // 203: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	130, // 204: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	131, // 205: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	136, // 206: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	133, // 207: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	135, // 208: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	147, // 209: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 210: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	147, // 211: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	143, // 212: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	143, // 213: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	138, // 214: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	204, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 216: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	146, // 217: farm.v1.Complete.put:type_name -> farm.v1.Item
+	73,  // 218: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 219: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	165, // 220: farm.v1.Complete.access:type_name -> farm.v1.Access
+	145, // 221: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	147, // 222: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	139, // 223: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	147, // 224: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	147, // 225: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	149, // 226: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	147, // 227: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	147, // 228: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	147, // 229: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	147, // 230: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	147, // 231: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 232: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 233: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 234: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	157, // 235: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	158, // 236: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	159, // 237: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	143, // 238: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	143, // 239: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	143, // 240: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	143, // 241: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	134, // 242: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	158, // 243: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	55,  // 244: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	161, // 245: farm.v1.Assign.load:type_name -> farm.v1.Load
+	162, // 246: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	147, // 247: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	160, // 248: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	138, // 249: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	148, // 250: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	147, // 251: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	146, // 252: farm.v1.Load.items:type_name -> farm.v1.Item
+	163, // 253: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	143, // 254: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	164, // 255: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	146, // 256: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	164, // 257: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	166, // 258: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	42,  // 259: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	146, // 260: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	165, // 261: farm.v1.Commit.access:type_name -> farm.v1.Access
+	41,  // 262: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	164, // 263: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	164, // 264: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	170, // 265: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	96,  // 266: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 267: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	171, // 268: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	171, // 269: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 270: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	180, // 271: farm.v1.Security.token:type_name -> farm.v1.Token
+	180, // 272: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	180, // 273: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	189, // 274: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 275: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 276: farm.v1.Farm.One:input_type -> farm.v1.Call
+	128, // 277: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	194, // 278: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	132, // 279: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	140, // 280: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	142, // 281: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	150, // 282: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	152, // 283: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	154, // 284: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	119, // 285: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	154, // 286: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	121, // 287: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	123, // 288: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	172, // 289: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	173, // 290: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	175, // 291: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	174, // 292: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	177, // 293: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 294: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 295: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	129, // 296: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	195, // 297: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	156, // 298: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	141, // 299: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	142, // 300: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	151, // 301: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	153, // 302: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	155, // 303: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	120, // 304: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	155, // 305: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	122, // 306: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	124, // 307: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	117, // 308: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	176, // 309: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	176, // 310: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	176, // 311: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	178, // 312: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	294, // [294:313] is the sub-list for method output_type
+	275, // [275:294] is the sub-list for method input_type
+	275, // [275:275] is the sub-list for extension type_name
+	275, // [275:275] is the sub-list for extension extendee
+	0,   // [0:275] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -19234,6 +19417,7 @@ func file_farm_proto_init() {
 		(*Call_GetWork)(nil),
 		(*Call_ListChanges)(nil),
 		(*Call_ListMapTasks)(nil),
+		(*Call_ListMessages)(nil),
 		(*Call_Get)(nil),
 		(*Call_Set)(nil),
 		(*Call_Delete)(nil),
@@ -19292,6 +19476,7 @@ func file_farm_proto_init() {
 		(*Reply_Attempts)(nil),
 		(*Reply_Work)(nil),
 		(*Reply_Changes)(nil),
+		(*Reply_Messages)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
 		(*Reply_Namespaces)(nil),
@@ -19318,14 +19503,14 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[52].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[99].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[123].OneofWrappers = []any{
+	file_farm_proto_msgTypes[101].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[125].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[151].OneofWrappers = []any{
+	file_farm_proto_msgTypes[153].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -19337,14 +19522,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[166].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[168].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   199,
+			NumMessages:   201,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -28,6 +28,7 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"the parts of a node are packages of their own, and read the state through these names": {
 		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
+		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
 	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},
 	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},

@@ -280,6 +280,10 @@ const (
 	pausesInAllAllocations = 8
 	// singleAttempts is the level from which a worker with ownAllocationNeed gets nothing in advance.
 	singleAttempts = 8
+	// messageOrigins is the level from which a message knows the client's task that has caused it. See task_origin.go.
+	messageOrigins = 8
+	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
+	guardedRestores = 8
 )
 
 // RaiseLevel raises the feature level.

@@ -279,7 +279,7 @@ func (n *NamespaceRecord) countItem(it *Item, sign int64) {
 func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
 	switch t.Kind {
 	case Restore:
-		return d.planRestore(n, t)
+		return d.planRestore(n, t, level)
 	case Fork:
 		return d.planFork(n, t)
 	}

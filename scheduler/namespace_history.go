@@ -15,7 +15,8 @@ const (
 	MaxForkBytes    = 32 << 20 // bytes of a namespace that can be forked, without values in chunks
 )
 
-// RestoreBody returns the Body of a Restore task that restores a version.
+// RestoreBody returns the Body of a Restore task that restores a version. From the level guardedRestores on, a second result
+// can follow, for the version that the namespace must have.
 func RestoreBody(version uint64) []byte { return wire.AppendUint(nil, version) }
 
 // ForkBody returns the Body of a Fork task that copies the namespace from.
@@ -207,14 +208,19 @@ func (d *namespaceStore) trimHistory(n *NamespaceRecord, size uint64) {
 
 // planRestore returns the change that restores the items of an earlier version. It makes a new version,
 // so the history stays as it is.
-func (d *namespaceStore) planRestore(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
+func (d *namespaceStore) planRestore(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
 	r := wire.NewReader(t.Body)
-	to := r.Uint()
+	to, expected := r.Uint(), n.Version
+	if level >= guardedRestores && len(r.Rest()) > 0 {
+		expected = r.Uint()
+	}
 	switch {
 	case r.Done() != nil || to == 0:
 		return Delta{}, refuse(Invalid, "this is no version to restore")
 	case !n.Exists():
 		return Delta{}, refuse(NotFound, "there is no namespace %s", n.Name)
+	case expected != n.Version:
+		return Delta{}, refuse(Conflict, "namespace %s has changed since version %d", n.Name, expected)
 	case to > n.Version:
 		return Delta{}, refuse(NotFound, "namespace %s is at version %d, there is no version %d", n.Name, n.Version, to)
 	case d.rec.Get(undoKey(n.Name, to)) == nil:

@@ -74,13 +74,16 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.hasValues() || t.hasFurtherRecords() {
+	if t.hasValues() || t.hasFurtherRecords() || t.isFailedMessage() {
 		kind = listedLarge
 	}
 	if t.parked() {
 		kind = listedParked
 	}
 	r.parked.add(t, 1)
+	for _, key := range t.failureKeys() {
+		r.rec.Put(key, append([]byte{recordVersion}, t.ID...))
+	}
 	reusableTasks{r.rec}.add(t, at.level)
 	if at.level >= RetentionByOutcome {
 		r.retainByOutcome(t, listed{kind: kind, at: at.now, size: size, id: t.ID}, at)
@@ -288,6 +291,7 @@ func (r *retentionStore) needed(task string, at moment) bool {
 func (r *retentionStore) expireTask(id string, at moment) {
 	t := r.removeFinished(id)
 	r.expired.note(t, at)
+	r.noteExpiredMessage(t)
 	r.releaseFinished(t, at)
 }
 
@@ -313,6 +317,9 @@ func (r *retentionStore) deleteFinished(t *TaskRecord) {
 	r.observer.Removed(t.ID, t.Finished)
 	r.blobs.chunks.unpin(t.LargeResult)
 	reusableTasks{r.rec}.remove(t)
+	for _, key := range t.failureKeys() {
+		r.rec.Delete(key)
+	}
 	r.rec.Delete("t/" + t.ID)
 }
 

@@ -126,6 +126,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
 		s.inheritOutsiders(t, parent)
 		s.noteSender(t, parent)
+		s.noteOrigin(t, c, parent)
 	}
 	s.setTimes(t)
 	s.noteLateStart(t)

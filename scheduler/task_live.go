@@ -13,6 +13,7 @@ type liveList struct {
 	gaps    int // number of entries without a task
 
 	descendants map[string]int // number of subtasks with a derived ID, by the ID of their first ancestor
+	byOrigin    map[string]int // number of messages, see task_origin.go
 }
 
 type liveEntry struct {
@@ -26,6 +27,7 @@ const leastGaps = 64
 // add appends a task. Its Order must be the highest.
 func (l *liveList) add(t *TaskRecord) {
 	l.countDescendant(t, 1)
+	l.countMessage(t, 1)
 	t.liveIndex = int32(len(l.entries))
 	l.entries = append(l.entries, liveEntry{t.Order, t})
 }
@@ -46,6 +48,7 @@ func (l *liveList) countDescendant(t *TaskRecord, by int) {
 
 func (l *liveList) remove(t *TaskRecord) {
 	l.countDescendant(t, -1)
+	l.countMessage(t, -1)
 	l.entries[t.liveIndex].task = nil
 	l.gaps++
 	if l.gaps < max(leastGaps, len(l.entries)/2) {

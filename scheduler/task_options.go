@@ -45,20 +45,22 @@ type TaskOptions struct {
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
 
-	singledOut   bool            // the task runs alone until it loses a worker again, see settleLoss
-	released     bool            // the task no longer holds Attached
-	outsiders    outsiders       // see access_outsiders.go
-	standing     standing        // see transaction_held.go
-	ownMessage   bool            // a method has sent the task to its own namespace, see task_messages.go
-	startsLate   bool            // the task has had a delay or a start time, see isTimer and task_answer.go
-	messageIndex int32           // index in State.messages; not stored
-	files        *chunk.Manifest // see OutputFiles
-	setbacks     *setbacks       // nil unless attempts of the live task have failed
-	resumable    *resumable      // see worker_return.go
-	race         *race           // see task_second.go
-	duplicates   *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
-	confined     *confinement    // see access_confinement.go
-	deployment   *Deployment     // of a live call; not stored, see deployment_calls.go
+	singledOut     bool            // the task runs alone until it loses a worker again, see settleLoss
+	released       bool            // the task no longer holds Attached
+	outsiders      outsiders       // see access_outsiders.go
+	standing       standing        // see transaction_held.go
+	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
+	startsLate     bool            // the task has had a delay or a start time, see isTimer and task_answer.go
+	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
+	messageIndex   int32           // index in State.messages; not stored
+	origin         string          // see task_origin.go
+	files          *chunk.Manifest // see OutputFiles
+	setbacks       *setbacks       // nil unless attempts of the live task have failed
+	resumable      *resumable      // see worker_return.go
+	race           *race           // see task_second.go
+	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
+	confined       *confinement    // see access_confinement.go
+	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -84,6 +86,8 @@ const (
 	optConfined    = 195
 	optOwnMessage  = 196
 	optStartsLate  = 197
+	optOrigin      = 198
+	optExpired     = 199
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -184,6 +188,12 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.startsLate {
 		w.put(optStartsLate, nil)
 	}
+	if o.origin != "" {
+		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
+	}
+	if o.expiredMessage {
+		w.put(optExpired, nil)
+	}
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
@@ -243,6 +253,10 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.ownMessage = true
 	case optStartsLate:
 		o.startsLate = true
+	case optOrigin:
+		o.origin = r.String()
+	case optExpired:
+		o.expiredMessage = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -268,7 +282,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage, o.startsLate:
+	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage, o.startsLate, o.origin != "", o.expiredMessage:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&

@@ -59,6 +59,8 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: getTask(op.GetTask)}
 	case *api.Call_ListTasks:
 		return &Operation{Reply: listTasks(op.ListTasks)}
+	case *api.Call_ListMessages:
+		return &Operation{Reply: listMessages(op.ListMessages, c.By)}
 	case *api.Call_GetWork:
 		return &Operation{Reply: getWork(op.GetWork.Task, c.By)}
 	case *api.Call_Cancel:

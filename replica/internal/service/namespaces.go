@@ -82,13 +82,13 @@ func (n *Service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Names
 }
 
 func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
-	var versions []scheduler.Version
-	n.store.FSM.View(func(s *scheduler.State) { versions = s.History(q.Namespace) })
-	if len(versions) == 0 {
+	var history *api.History
+	n.store.FSM.View(func(s *scheduler.State) { history = historyView(s, q.Namespace) })
+	if len(history.GetVersions()) == 0 {
 		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
 		return
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})
+	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: history}})
 }
 
 func namespaceView(s *scheduler.State, n *scheduler.NamespaceRecord) *api.Namespace {
@@ -100,12 +100,22 @@ func namespaceView(s *scheduler.State, n *scheduler.NamespaceRecord) *api.Namesp
 		Queue: uint64(n.Queue()), Created: n.Created, Changed: n.Changed}
 }
 
-func historyView(versions []scheduler.Version) *api.History {
-	h := &api.History{}
-	for _, v := range versions {
-		h.Versions = append(h.Versions, &api.Version{Number: v.Number, Made: v.Made, Task: v.Task, Changed: uint64(v.Changed), Restorable: v.Restorable})
+func historyView(s *scheduler.State, name string) *api.History {
+	h := &api.History{Busy: s.Head(name) != nil}
+	for _, v := range s.History(name) {
+		h.Versions = append(h.Versions, &api.Version{Number: v.Number, Made: v.Made, Task: v.Task, Changed: uint64(v.Changed),
+			Restorable: v.Restorable, Origin: s.Task(v.Task).Origin()})
 	}
 	return h
+}
+
+// restoreBody returns the body of the task for a request. Below its feature level, all nodes refuse a body with two versions.
+func restoreBody(q *api.RestoreNamespace) []byte {
+	body := scheduler.RestoreBody(q.GetVersion())
+	if q.GetExpected() != 0 {
+		body = append(body, scheduler.RestoreBody(q.Expected)...)
+	}
+	return body
 }
 
 // functionHolders returns the variables of a namespace that may hold functions, without the

@@ -34,7 +34,7 @@ func (n *Service) Write(c *route.Call) {
 	case *api.Call_Drop:
 		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, nil)
 	case *api.Call_Restore:
-		n.submitNamespaceTask(c, op.Restore, scheduler.Restore, scheduler.RestoreBody(op.Restore.GetVersion()))
+		n.submitNamespaceTask(c, op.Restore, scheduler.Restore, restoreBody(op.Restore))
 	case *api.Call_Fork:
 		n.submitNamespaceTask(c, op.Fork, scheduler.Fork, scheduler.ForkBody(op.Fork.GetFrom()))
 	case *api.Call_Import:

@@ -1,0 +1,68 @@
+package apiconv
+
+import (
+	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/work/feature"
+	"farm/scheduler"
+)
+
+// Limits of ListMessages.
+const (
+	maxFailedMessages = 100     // failed messages in an answer
+	maxMessageError   = 4 << 10 // bytes of the text of each error
+)
+
+// listMessages returns a view of the messages that are due or have failed, for the token with the given ID.
+func listMessages(q *api.ListMessages, by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		if !feature.StepMessages.In(s.Level) {
+			return Failure(api.Code_INVALID, "%v", feature.StepMessages.Refusal())
+		}
+		if len(q.GetOrigins())+len(q.GetNamespaces()) > MaxListed {
+			return Failure(api.Code_LIMIT, "one request can ask for the messages of %d tasks or namespaces", MaxListed)
+		}
+		token, list := s.Token(by), &api.MessageList{}
+		for _, id := range q.GetOrigins() {
+			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(id)).Code != scheduler.OK {
+				return Failure(api.Code_DENIED, "token %s does not apply to task %s", by, id)
+			}
+			live, failed, expired := s.MessagesFrom(id, maxFailedMessages-len(list.Failed))
+			list.Due += uint64(live)
+			addFailedMessages(list, failed, token)
+			if expired && len(list.Failed) < maxFailedMessages {
+				list.Failed = append(list.Failed, namelessFailure("the farm no longer keeps this failed message of task "+id))
+			}
+		}
+		for _, name := range q.GetNamespaces() {
+			if s.PermitsNamespace(by, name).Code != scheduler.OK {
+				continue
+			}
+			due, failed := s.MessagesTo(name, min(1, maxFailedMessages-len(list.Failed)))
+			if due {
+				list.Due++
+			}
+			addFailedMessages(list, failed, token)
+		}
+		return &api.Reply{Result: &api.Reply_Messages{Messages: list}}
+	}
+}
+
+// addFailedMessages adds what a token may know about failed messages. The token is nil in an open farm.
+func addFailedMessages(list *api.MessageList, failed []*scheduler.TaskRecord, token *scheduler.Token) {
+	for _, t := range failed {
+		if token != nil && !token.Sees(t.Scope()) { // a deployed method sends with the rights of its deployment
+			list.Failed = append(list.Failed, namelessFailure("the token does not apply to this failed message"))
+			continue
+		}
+		v := &api.Task{Id: t.ID, Namespace: t.Namespace, State: t.State.String()}
+		if e := Task(t).Error; e != nil {
+			v.Error = &api.TaskError{Kind: e.Kind, Message: text.Clip(text.Message(e), maxMessageError)}
+		}
+		list.Failed = append(list.Failed, v)
+	}
+}
+
+func namelessFailure(reason string) *api.Task {
+	return &api.Task{State: scheduler.Failed.String(), Error: &api.TaskError{Kind: "error", Message: reason}}
+}
