@@ -17,7 +17,7 @@ import (
 var answers = []string{"broken.png: failed: broken.png is not a PNG picture", "waves11.png: 62 by 30, 2052dda8959c", `"Words": 481645`, `"Distinct": 5888`, `"Pi": 3.1414184`, "c0: 2762", "c3: 2199", "\n9592\n",
 	"\"Pages\": 354,\n  \"Dead\": 33,\n  \"Words\": 49225,\n  \"Twice\": 0\n",
 	"clean: order 1006: price \"n/a\"", "queue etl: 3 parked", "north 71.90\nsouth 98.05\nwest 81.50\n", "\"total 251.45\"", "load took 2 attempts",
-	`strip2: "[86.6 73.7 61.7 `, "weights after 60 rounds: [3.00 2.00 -1.00]", "after 1600 orders the accounts hold 100000",
+	`strip2: "[86.6 73.7 61.7 `, "all 10006 keys in order", "weights after 60 rounds: [3.00 2.00 -1.00]", "after 1600 orders the accounts hold 100000",
 	"/checkout          340      8 ", `"5000 rows: [3.00 2.00 -1.00]"`, `"5000"`, "\n624\t", "takes 4 values\nat r = 3.83 x takes 3 values\ncomputed before\n"}
 
 // answersOfPrograms is like answers for the examples that need a kernel with a sandbox. The lengths of

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"farm/api"
 	"farm/internal/credential"
 	"farm/tasks/internal/cargo"
@@ -43,6 +45,8 @@ type Options struct {
 type Client struct {
 	conn *conn.Conn
 	farm record.Farm // has the same connection
+
+	stepRoom *semaphore.Weighted // see maxWaitingBytes
 }
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one
@@ -78,7 +82,8 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{conn: opened, farm: record.Farm{Conn: opened, Cargo: cargo.NewCarrier(opened, NewID())}}, nil
+	farm := record.Farm{Conn: opened, Cargo: cargo.NewCarrier(opened, NewID())}
+	return &Client{conn: opened, farm: farm, stepRoom: semaphore.NewWeighted(maxWaitingBytes)}, nil
 }
 
 // newDialer returns a dialer with the token of the options.

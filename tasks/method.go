@@ -139,25 +139,6 @@ func (i *Info) decodeExactly(to any) error {
 	return nil
 }
 
-// Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no unique key. If it has
-// an ID, the tasks have the IDs ID-0, ID-1 and so on. Its program and its files travel only once.
-func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
-	if t.Namespace != "" || t.Unique.Key != "" {
-		return nil, fmt.Errorf("%w: a task for all namespaces of a view has no Namespace and no unique key", ErrInvalid)
-	}
-	out := make([]*Info, len(v.names))
-	err := v.each(func(i int, n *Namespace) (err error) {
-		own := t
-		own.Namespace = n.name
-		if t.ID != "" {
-			own.ID = fmt.Sprintf("%s-%d", t.ID, i)
-		}
-		out[i], err = v.c.Run(ctx, own)
-		return err
-	})
-	return out, err
-}
-
 // CallEach is like View.Run, but returns the results, in the order of the view. After an error there are none.
 func CallEach[Out any](ctx context.Context, v *View, t Task) ([]Out, error) {
 	infos, err := v.Run(ctx, t)

@@ -13,16 +13,17 @@ import (
 	"farm/namespace/value"
 )
 
-// viewParallel is how many namespaces of a view are processed at the same time.
+// viewParallel is how many namespaces of a view are read or written at the same time. It does not limit a step.
 const viewParallel = 64
 
 // View is an ordered list of namespaces to use together. A method of a view acts on each of its
 // namespaces, on several at the same time. A change is not one transaction: if some fail, the others
 // have still changed, and the error is a *ViewError that lists the failures.
 type View struct {
-	c     *Client
-	names []string
-	stale bool
+	c        *Client
+	names    []string
+	stale    bool
+	messages bool // see WithMessages
 }
 
 // View returns a view of the named namespaces, in the given order without duplicates. See also
@@ -100,9 +101,11 @@ func (v *View) Each(ctx context.Context, fn func(ctx context.Context, n *Namespa
 	return v.each(func(_ int, n *Namespace) error { return fn(ctx, n) })
 }
 
+var errEmptyView = fmt.Errorf("%w: the view has no namespaces", ErrInvalid)
+
 func (v *View) each(fn func(i int, n *Namespace) error) error {
 	if len(v.names) == 0 {
-		return fmt.Errorf("%w: the view has no namespaces", ErrInvalid)
+		return errEmptyView
 	}
 	errs := make([]error, len(v.names))
 	room := make(chan struct{}, viewParallel)
@@ -125,17 +128,6 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 		return &ViewError{failed, len(v.names)}
 	}
 	return nil
-}
-
-// Exec executes a cell in each namespace and waits for all. The tasks are in the order of the view,
-// failed ones included. An element is nil if its task is not known.
-func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
-	out := make([]*Info, len(v.names))
-	err := v.each(func(i int, n *Namespace) (err error) {
-		out[i], err = n.Exec(ctx, source)
-		return err
-	})
-	return out, err
 }
 
 // Push sets a variable to the same value in each namespace, like Namespace.Set. But values in interfaces get the types of

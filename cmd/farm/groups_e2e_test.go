@@ -31,6 +31,8 @@ var groupUses = []groupUse{
 	{"task cancel --ns c0,", exitUsage, "empty name"},
 	{"set c{0..2} n 1", 0, ""},
 	{"exec c0,c1 n++", 0, ""},
+	{"submit --id up --ns c* -c n++", 0, ""},
+	{"ns undo --id up c*", 0, "restored c{0..2}"},
 	{"get c* n", 0, "c0: 2\nc1: 2\nc2: 1\n"},
 	{"scatter c* xs list.json", 0, "3 elements in 3 namespaces"},
 	{"gather c{2..1} xs", 0, "[3,2]"},
@@ -62,7 +64,7 @@ var groupUses = []groupUse{
 func TestEveryVerbWithANamespaceHasAGroupUse(t *testing.T) {
 	takesNamespace := regexp.MustCompile(`\bNS\b|--ns `)
 	for _, p := range visiblePages() {
-		if len(p.Command.Subcommands) > 0 || p.Path == "submit" { // the tests of methods submit to groups
+		if len(p.Command.Subcommands) > 0 {
 			continue
 		}
 		usage := p.Command.UsageText

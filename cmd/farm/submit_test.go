@@ -169,7 +169,11 @@ func interruptCancels(t *testing.T, args []string) {
 			cancelled = cancelled || c.GetCancel().GetId() == x.Id
 		}
 		f.mu.Unlock()
-		if !cancelled || !strings.Contains(r.err, "cancelled task "+x.Id) {
+		want := "cancelled task " + x.Id
+		if args[1] == "a,b" {
+			want = "not changed: a,b"
+		}
+		if !cancelled || !strings.Contains(r.err, want) {
 			t.Errorf("%q: task %s was not cancelled: %+v", args, x.Id, r)
 		}
 	}

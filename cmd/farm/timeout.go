@@ -37,6 +37,9 @@ func commandTimeoutFlag() *cli.DurationFlag {
 // closeTime is the time that a command has to end after its --timeout.
 const closeTime = 300 * time.Millisecond
 
+// cleanupTime is the same for a step, which cancels up to 10,000 tasks.
+const cleanupTime = 30 * time.Second
+
 // overdueError is the error of a command that did not end within its --timeout.
 type overdueError struct {
 	verb  string
@@ -102,6 +105,7 @@ func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 		}
 		ctx, cancel := context.WithTimeout(c.Context, limit)
 		defer cancel()
+		ctx, cleansUp := cmdline.WatchCleanup(ctx)
 		c.Context = ctx
 		done := make(chan error, 1)
 		go func() { done <- next(c) }()
@@ -110,10 +114,14 @@ func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 			return wrapOverdue(ctx, path, limit, err)
 		case <-ctx.Done():
 		}
+		grace := closeTime
+		if cleansUp.Load() {
+			grace = cleanupTime
+		}
 		select {
 		case err := <-done:
 			return wrapOverdue(ctx, path, limit, err)
-		case <-time.After(closeTime):
+		case <-time.After(grace):
 			return wrapOverdue(ctx, path, limit, context.DeadlineExceeded)
 		}
 	}

@@ -49,7 +49,8 @@ var gateChoices = map[string]choice{
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
+		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
+		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{
 		"TestMixedVersions", "TestReleasedAPI", "TestReleasedBackups", "TestReleasedData", "TestSecuredData", "TestStoredChunks",
@@ -65,7 +66,7 @@ var gateChoices = map[string]choice{
 	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":       {except: []string{"TestProduction"}},
 	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
-	"farm/internal/front/jupyter": {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},
+	"farm/internal/front/jupyter": {only: []string{"TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors"}},
 	"farm/internal/run/program/gobuild": {only: []string{
 		"TestCheckCall", "TestErrorsNameTheUsersCode", "TestProgramsGetTheRuntimeInsteadOfTheLibrary", "TestSameSourceGivesSameBytes",
 	}},
@@ -75,7 +76,7 @@ var gateChoices = map[string]choice{
 	"farm/namespace/live":       {only: []string{"TestFailuresChangeNothing", "TestWarmEqualsRestored"}},
 	"farm/packaging/monitoring": {except: []string{"TestWithPrometheus"}},
 	"farm/replica": {only: []string{
-		"TestAnyNodeTakesAnyCall", "TestPatternsHideObjects", "TestRestore", "TestTransactions", "TestVariablesSurviveRestart",
+		"TestAnyNodeTakesAnyCall", "TestPatternsHideObjects", "TestRestore", "TestSteps", "TestTransactions", "TestVariablesSurviveRestart",
 		"TestVerifyFindsDamage",
 	}},
 	"farm/replica/apiconv":         {except: []string{"TestBrokenFoldGivesUp"}},

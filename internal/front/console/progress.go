@@ -19,6 +19,7 @@ type Progress struct {
 
 	screen   sync.Mutex // guards the following fields and the last line of the terminal
 	drawn    bool
+	paused   bool
 	lineOpen bool // the last line has output, which the progress line must not replace
 }
 
@@ -55,7 +56,7 @@ func (s *Streams) Progress(line func() string) *Progress {
 func (p *Progress) draw(text string) {
 	p.screen.Lock()
 	defer p.screen.Unlock()
-	if p.lineOpen {
+	if p.lineOpen || p.paused {
 		return
 	}
 	fmt.Fprint(p.s.Err, EraseLine+text)
@@ -74,6 +75,16 @@ func (p *Progress) hide() (release func()) {
 		p.drawn = false
 	}
 	return p.screen.Unlock
+}
+
+// Pause removes the progress line until the call of resume, so that the caller can print in any way.
+func (p *Progress) Pause() (resume func()) {
+	set := func(paused bool) {
+		defer p.hide()()
+		p.paused = paused
+	}
+	set(true)
+	return func() { set(false) }
 }
 
 // End removes the progress line. Later calls do nothing.

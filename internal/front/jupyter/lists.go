@@ -53,6 +53,9 @@ func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 // collect joins a part of each target into a list of the notebook. read returns the part for the target's variable, and
 // the type of its elements.
 func (r *run) collect(targets []string, list, variable string, read func(*scope) (element string, part []byte, err error)) error {
+	if err := r.warnOfMessages(targets); err != nil {
+		return err
+	}
 	elements := make([]string, len(targets))
 	parts := make([][]byte, len(targets))
 	var first *scope

@@ -242,8 +242,8 @@ func TestParallel(t *testing.T) {
 	c.fails("%%px\nxs[1]", "[0] 1", "[1] [2]\npanic", "failed in 2 of 3 namespaces")
 	c.fails("%%px\n\nnope", "[0] [1] [2]\n   3 | nope")
 	c.run("%%px px{0..1}\na := 1\na", "[px0] 1", "[px1] 1")
-	c.fails("%%px 257", "1 to 256")
-	c.fails("%%px px{0..256}", "the limit in a notebook is 256")
+	c.fails("%%px 1001", "1 to 1000")
+	c.fails("%%px px{0..1000}", "the limit in a notebook is 1000")
 
 	id := c.submit("%%px\n" + endless)
 	for len(must(sharedFarm(t).List(t.Context(), tasks.Filter{Namespace: "px1", State: tasks.Running}))(t)) == 0 {

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 
-	"farm/internal/front/assist"
 	"farm/internal/front/console"
 	"farm/tasks"
 )
@@ -49,41 +47,6 @@ func (r *run) forEach(targets []string, do func(i int) error) error {
 	}
 	e.text += "The cell " + e.message + "."
 	return e
-}
-
-// parallel runs %%px. It shows the output of each namespace when that and all earlier ones have finished.
-func (r *run) parallel(s step) error {
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args)
-	if err != nil {
-		return err
-	}
-	if strings.TrimSpace(s.code) == "" {
-		return r.noteChoice(choice)
-	}
-	if err := r.noteChange(s, targets, choice); err != nil {
-		return err
-	}
-	bar := r.out.progressBar()
-	defer bar.remove()
-	var finished atomic.Int64
-	turns := make([]chan struct{}, len(targets))
-	for i := range turns {
-		turns[i] = make(chan struct{})
-	}
-	return r.forEach(targets, func(i int) error {
-		defer close(turns[i])
-		info, err := r.runTask(targets[i], assist.New(r.conn, targets[i]).Rasterize(r.work, s.code), ignoreEvent)
-		if done := finished.Add(1); done < int64(len(targets)) {
-			bar.set(done, int64(len(targets)), "")
-		}
-		if i > 0 {
-			<-turns[i-1]
-		}
-		if info != nil {
-			r.showLabelled(r.label(targets[i]), info)
-		}
-		return r.explain(err, targets[i], s.code)
-	})
 }
 
 // showLabelled shows the output and the value of a task after the label of its namespace.

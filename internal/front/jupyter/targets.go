@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxTargets is the greatest number of namespaces of %%px, %scatter and %gather.
-	maxTargets = 256
+	maxTargets = 1000
 	// defaultTargets is their number until the user chooses.
 	defaultTargets = "4"
 	// engineMark stands between the notebook's namespace and a number in the name of a numbered namespace.

@@ -64,12 +64,12 @@ func forEach(ctx context.Context, streams *console.Streams, names []string, para
 		}
 	}
 	_ = g.Wait() // its functions return no errors
-	return reportedFailures(len(names), failed)
+	return ReportedFailures(len(names), failed)
 }
 
-// reportedFailures returns the error of a command that worked on several things and has
+// ReportedFailures returns the error of a command that worked on several things and has
 // reported the failures. of is the number of things.
-func reportedFailures(of int, failed []error) error {
+func ReportedFailures(of int, failed []error) error {
 	own := slices.IndexFunc(failed, func(err error) bool { return !errors.Is(err, ErrSilent) })
 	switch {
 	case len(failed) == 0:

@@ -145,7 +145,7 @@ type completion struct{ text, about string }
 var argKinds = map[string][]string{
 	"exec": {"ns", ""}, "repl": {"ns", ""}, "set": {"ns", "key", ""}, "get": {"ns", "key", ""}, "remove": {"ns", "key", ""},
 	"scatter": {"ns", "key", ""}, "gather": {"ns", "key", ""},
-	"ns list": {"ns"}, "ns show": {"ns"}, "ns remove": {"ns"}, "ns history": {"ns"}, "ns restore": {"ns"}, "ns fork": {"ns", ""}, "ns export": {"ns", ""},
+	"ns list": {"ns"}, "ns show": {"ns"}, "ns remove": {"ns"}, "ns history": {"ns"}, "ns restore": {"ns"}, "ns undo": {"ns"}, "ns fork": {"ns", ""}, "ns export": {"ns", ""},
 	"task show": {"task"}, "task cancel": {"task"}, "task wait": {"task"}, "task retry": {"task"}, "task remove": {"task"}, "logs": {"task"},
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"}, "cron hand-over": {"cron"},
 	"deployment show": {"deployment"}, "deployment rollback": {"deployment"}, "deployment remove": {"deployment"},

@@ -26,11 +26,18 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{allWork, "Failures", "max-failures retries backoff backoff-max timeout deadline fail-after-losses"},
 	{"job results", "Failures", "max-failures"},
 	{jobs, "Detaching and continuing", "detach id reuse ignore-changes"},
-	{singleTasks, "Starting and waiting", "detach delay at after after-all after-any after-finished"},
-	{singleTasks, "Duplicates", "id unique unique-while"},
+	{singleTasks, "Starting and waiting", "detach messages delay at after after-all after-any after-finished"},
+	{singleTasks, "Duplicates", "id resume unique unique-while"},
 	{allWork, "Placement", "addr ssh slurm allocations own-allocation jobs speculate chunk cpus memory resource label duration use no-sandbox"},
 	{allWork, "Queues", "queue key priority wait-for-room"},
 	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates header missing no-quotes keep-spaces strict"},
+
+	{"exec", "What to run", "engine"},
+	{"exec", "Starting and waiting", "messages detach delay id resume"},
+	{"exec", "Outputs", "keep json o"},
+	{"exec", "Failures", "retries backoff backoff-max timeout fail-after-losses"},
+	{"exec", "Placement", "addr cpus memory resource label duration"},
+	{"exec", "Queues", "queue key priority"},
 
 	{"deploy", "What to run", "ns tags arch force"},
 	{"deploy", "Inputs", "file arg"},
@@ -97,6 +104,11 @@ var mainFlags = []flagText{
 	{singleTasks, "retries", "retry a failed task up to N times"},
 	{singleTasks, "timeout", "stop an attempt that takes longer than TIME"},
 	{"submit", "detach", "print the ID of the task instead of waiting"},
+
+	{"exec", "messages", "also wait for the messages that the code sends"},
+	{"exec", "timeout", "give up after TIME, and let a cell run that long"},
+	{"exec", "retries", "retry a failed task up to N times"},
+	{"exec", "detach", "print the IDs of the tasks instead of waiting"},
 
 	{"deploy", "ns", "deploy for the namespaces that match PATTERN"},
 	{"deploy", "file", "pass FILE to each call"},

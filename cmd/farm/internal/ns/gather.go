@@ -43,6 +43,9 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 	if o.stale {
 		v = v.Stale()
 	}
+	if err := a.warnOfMessages(ctx, v); err != nil {
+		return err
+	}
 	list, err := a.gatherElements(ctx, v, o.key)
 	if err != nil {
 		var failed *tasks.ViewError

@@ -47,6 +47,9 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 	if o.stale {
 		all = all.Stale()
 	}
+	if err := a.warnOfMessages(ctx, all); err != nil {
+		return err
+	}
 	list, err := all.Pull(ctx, o.key)
 	values, errs := map[string]*tasks.Variable{}, map[string]error{}
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
@@ -84,4 +87,14 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 			return nil
 		}, nil
 	})
+}
+
+// warnOfMessages warns if the variables may lack the effects of messages. It comes before the read, which a message could
+// miss and still end before a later question.
+func (a *actions) warnOfMessages(ctx context.Context, v *tasks.View) error {
+	warning, err := view.MessageWarning(ctx, v, "farm exec")
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
+	return err
 }

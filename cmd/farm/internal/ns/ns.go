@@ -57,7 +57,7 @@ func (a *actions) nsCommand() *cli.Command {
 					})
 				}),
 			},
-			a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
+			a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsUndoCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
 		},
 	}
 }

@@ -67,7 +67,8 @@ type repl struct {
 	assistant   *assist.Assistant
 	interactive bool // whether the input is a terminal
 
-	engine string // engine that the user has set, or ""
+	engine  string        // engine that the user has set, or ""
+	timeout time.Duration // of each cell; 0: the default
 
 	entry  entry             // the cell that the user is typing
 	undone map[uint64]uint64 // for each version that an undo created, the version that it restored

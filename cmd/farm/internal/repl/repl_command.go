@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -26,6 +27,7 @@ var replCommands = []struct {
 	{":decls", "", "list imports, types, functions and constants as Go source", (*repl).decls},
 	{":type", "NAME", "describe a name, such as x, f, T, strings.Cut or x.field", (*repl).typeOf},
 	{":undo", "", "restore the version before the last change; again: go further back", (*repl).undo},
+	{":timeout", "T", "let each later cell run for the time T, such as 2h (at first: 10m)", (*repl).setTimeout},
 	{":quit", "", "leave, like Ctrl-D", func(*repl, context.Context, string) error { return errQuit }},
 }
 
@@ -145,5 +147,14 @@ func (r *repl) undo(ctx context.Context, _ string) error {
 		r.undone[after.Version] = from - 1
 	}
 	r.io.Message("restored version %d as version %d", from-1, after.Version)
+	return nil
+}
+
+func (r *repl) setTimeout(_ context.Context, text string) error {
+	d, err := taskopts.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return cmdline.UsageErrorf(":timeout needs a duration above 0, such as 90s or 2h")
+	}
+	r.timeout = d
 	return nil
 }

@@ -1,9 +1,12 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"regexp"
+	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,19 +14,29 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/assist"
-	"farm/internal/front/console"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
 // execOptions are the flags and arguments of "farm exec".
 type execOptions struct {
-	selection string // selection of namespaces, as for Client.Select
-	code      string // cell, or "-" for standard input
-	engine    string
-	needs     struct{ Memory int64 }
-	addr      string
-	json      bool
+	stepOptions
+	task tasks.Task // its Namespace is a selection, as for Client.Select
+	code string     // cell, or "-" for standard input
 }
+
+// flags returns the flags that fill o. Its --timeout is that of the whole command.
+func (o *execOptions) flags() []cli.Flag {
+	options := slices.DeleteFunc(cmdline.OptionFlags(&o.task), func(f cli.Flag) bool { return f.Names()[0] == "timeout" })
+	return slices.Concat(o.stepFlags(), options, []cli.Flag{
+		work.EngineFlag(&o.task.Engine),
+		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the task, or ID-0, ID-1 and so on for a step. The same command again waits for the existing tasks", Destination: &o.task.ID},
+		&cli.BoolFlag{Name: "detach", Usage: "print the ID of each task at once, instead of waiting for the results", Destination: &o.detach},
+	})
+}
+
+// longestCell is the greatest timeout that --timeout gives a cell. The farm refuses much more.
+const longestCell = 365 * 24 * time.Hour
 
 func (a *actions) execCommand() *cli.Command {
 	var o execOptions
@@ -32,11 +45,15 @@ func (a *actions) execCommand() *cli.Command {
 		Usage:     "run Go code in a namespace, which keeps its variables",
 		UsageText: "farm exec [flags] NS CODE",
 		Description: "The namespace NS keeps the variables and functions of the code for later cells. " + connect.SelectionHelp + " The code then runs in all of them in parallel, " +
-			"and each line of output begins with the namespace. CODE may be - for standard input. Ctrl-C cancels the task.",
-		Flags: cmdline.ClientFlags(append(cmdline.OptionFlags(&o.needs), work.EngineFlag(&o.engine))...),
+			"and each line of output begins with the namespace. CODE may be - for standard input. Ctrl-C cancels the task. " +
+			"A cell can run for 10 minutes, or for a longer --timeout.",
+		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
-			o.selection, o.code = args[0], args[1]
-			o.addr, o.json = c.String("addr"), c.Bool("json")
+			o.task.Namespace, o.code = args[0], args[1]
+			o.read(c)
+			if limit := c.Duration("timeout"); limit > taskopts.DefaultTimeout || o.detach { // otherwise the command cancels the cell in time
+				o.task.Timeout = min(limit, longestCell)
+			}
 			return a.runExec(c.Context, &o)
 		}),
 	}
@@ -48,7 +65,7 @@ var goFileName = regexp.MustCompile(`^(/?[\w.-]+)+\.go$`)
 // runExec runs the cell in each selected namespace. Only the farm can check its options.
 func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 	if goFileName.MatchString(o.code) {
-		return cmdline.UsageErrorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.selection, o.code)
+		return cmdline.UsageErrorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.task.Namespace, o.code)
 	}
 	src := work.Source{Name: "cell", Text: o.code}
 	if o.code == "-" {
@@ -57,59 +74,37 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 			return err
 		}
 	}
-	src.Engine = o.engine
+	src.Engine, o.task.Source = o.task.Engine, src.Text
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	names, many, err := connect.SelectNamespaces(ctx, conn, o.selection)
-	if err != nil {
+	if o.isStep(o.task.Namespace) {
+		return a.runStep(ctx, conn, src, o.task, &o.stepOptions)
+	}
+	if _, err := conn.Select(ctx, o.task.Namespace); err != nil { // an empty name would mean a private namespace
 		return err
 	}
-	if !many {
-		return a.execOne(ctx, conn, src, names[0], o)
-	}
-	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
-		id := tasks.NewID()
-		info, err := conn.Run(ctx, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine, Memory: o.needs.Memory})
-		if info == nil {
-			return a.showUnfinished(ctx, conn, id, err), nil
-		}
-		assist.RemoveTypo(ctx, a.io, conn.Client, id, info.Err())
-		return func() error { return a.showExec(src, ns, info, o.json) }, nil
-	})
+	return a.execOne(ctx, conn, src, o)
 }
 
-// showUnfinished cancels a task after Ctrl-C. It returns the function that reports this and the error of the wait.
-func (a *actions) showUnfinished(ctx context.Context, conn *connect.Connection, id string, err error) func() error {
-	cancelled := work.CancelInterrupted(ctx, conn, id)
-	return func() error {
-		if cancelled {
-			a.io.Message("cancelled task %s", id)
+func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, o *execOptions) error {
+	t := o.task
+	if t.Delay == 0 { // otherwise the namespace can change before the start
+		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
+			if _, missing := conn.Namespace(t.Namespace).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
+				a.io.Message("namespace %s is new, so it has no variables yet", t.Namespace)
+			}
+			return work.TaskEnd(a.io, src, nil, err, "")
 		}
-		return err
 	}
-}
-
-func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, ns string, o *execOptions) error {
-	if err := src.CheckIn(ctx, conn, ns); err != nil {
-		if _, missing := conn.Namespace(ns).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
-			a.io.Message("namespace %s is new, so it has no variables yet", ns)
-		}
-		return work.TaskEnd(a.io, src, nil, err, "")
+	a.tellKeptOptions(ctx, conn, &t)
+	if o.detach {
+		return a.runDetached(ctx, conn, t, o.json)
 	}
-	id := tasks.NewID()
-	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine, Memory: o.needs.Memory}, "", o.json)
-	assist.RemoveTypo(ctx, a.io, conn.Client, id, err)
+	t.ID = cmp.Or(t.ID, tasks.NewID())
+	err := a.runTask(ctx, conn, src, t, "", o.json)
+	assist.RemoveTypo(ctx, a.io, conn.Client, t.ID, err)
 	return err
-}
-
-// showExec shows the finished task of one namespace of a selection.
-func (a *actions) showExec(src work.Source, ns string, info *tasks.Info, json bool) error {
-	if !json {
-		console.Prefixed(a.io.Out, ns+": ", info.Stdout)
-		console.Prefixed(a.io.Err, ns+": ", info.Stderr)
-	}
-	return work.ShowOutcome(a.io, src, info, json, ns+": ")
 }

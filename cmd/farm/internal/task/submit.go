@@ -25,11 +25,7 @@ import (
 type submitOptions struct {
 	work.TaskOptions
 	afterAll, afterAny, afterFinished bool // at most one is the condition for --after
-
-	outDir string
-	addr   string
-	detach bool
-	json   bool
+	stepOptions
 }
 
 func (a *actions) submitCommand() *cli.Command {
@@ -47,7 +43,7 @@ func (a *actions) submitCommand() *cli.Command {
 			"With --call the task calls a method of the program, and each field of its receiver is a variable of the namespace (docs/methods.md). " +
 			"Without a FOLDER it calls the program that \"farm deploy\" has given the namespace. " +
 			connect.SelectionHelp,
-		Flags: cmdline.ClientFlags(o.flags()...),
+		Flags: cmdline.ClientFlags(append(o.flags(), o.stepFlags()...)...),
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
 			args, o.Task.Argv = work.SplitArgs(args)
 			if len(args) > 1 && work.IsFolder(args[0]) {
@@ -56,7 +52,8 @@ func (a *actions) submitCommand() *cli.Command {
 			if err := cmdline.CountArgs(c, args, 0, 1); err != nil {
 				return err
 			}
-			o.File, o.addr, o.json = strings.Join(args, ""), c.String("addr"), c.Bool("json")
+			o.File = strings.Join(args, "")
+			o.read(c)
 			if err := o.validate(); err != nil {
 				return err
 			}
@@ -131,7 +128,10 @@ func (o *submitOptions) validate() error {
 	if o.detach && o.outDir != "" {
 		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
 	}
-	if o.callsMany() && t.Unique.Key != "" {
+	if o.isStep(t.Namespace) && t.Namespace == "" {
+		return cmdline.UsageErrorf("submit: --messages and --resume need --ns")
+	}
+	if tasks.IsSelection(t.Namespace) && t.Unique.Key != "" {
 		return cmdline.UsageErrorf("submit: only one task can hold a unique key, so --unique needs a single namespace")
 	}
 	if err := work.CheckOutDir(o.outDir); err != nil {
@@ -159,8 +159,8 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 		return err
 	}
 	t := &o.Task
-	if o.callsMany() {
-		return a.callInEach(ctx, conn, src, o)
+	if o.isStep(t.Namespace) {
+		return a.runStep(ctx, conn, src, *t, &o.stepOptions)
 	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
 	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && o.Kind() == kinds.Cell {
@@ -251,8 +251,13 @@ func (a *actions) runDetached(ctx context.Context, conn *connect.Connection, t t
 	if err != nil {
 		return err
 	}
-	a.reportDuplicate(h)
 	a.farm.WarnLocalFarmStops(conn)
+	return a.showSubmitted(h, asJSON)
+}
+
+// showSubmitted prints the ID of a task.
+func (a *actions) showSubmitted(h *tasks.Submitted, asJSON bool) error {
+	a.reportDuplicate(h)
 	if asJSON {
 		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate, Existing: string(h.Existing)})
 	}

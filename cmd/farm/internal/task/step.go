@@ -1,0 +1,161 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/command/argv"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
+	"farm/tasks"
+)
+
+// stepOptions are the options that "farm exec" and "farm submit" share.
+type stepOptions struct {
+	messages bool
+	resume   string
+	detach   bool
+	json     bool
+	outDir   string // has a folder for each namespace of a selection
+	addr     string
+
+	verb string
+	kept []string // the flags, without those that name the step and its namespaces
+	args []string
+}
+
+func (o *stepOptions) stepFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "messages", Destination: &o.messages,
+			Usage: "also wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count"},
+		&cli.StringFlag{Name: "resume", Destination: &o.resume,
+			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. A step that fails prints the whole command"},
+	}
+}
+
+// read takes the remaining options from the command line.
+func (o *stepOptions) read(c *cli.Context) {
+	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.verb, o.args = c.Command.Name, c.Args().Slice()
+	words := c.Lineage()[1].Args().Tail()
+	words = words[:len(words)-len(o.args)]
+	for len(words) > 0 && words[0] != "--" {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
+		length := 2
+		if hasValue || len(words) == 1 || isSwitch(c.Command.Flags, name) {
+			length = 1
+		}
+		if name != "id" && name != "resume" && name != "ns" {
+			o.kept = append(o.kept, words[:length]...)
+		}
+		words = words[length:]
+	}
+}
+
+// isSwitch reports whether the flag with a name takes no value.
+func isSwitch(flags []cli.Flag, name string) bool {
+	return slices.ContainsFunc(flags, func(f cli.Flag) bool {
+		_, ok := f.(*cli.BoolFlag)
+		return ok && slices.Contains(f.Names(), name)
+	})
+}
+
+// isStep reports whether the command runs a step, and not a single task.
+func (o *stepOptions) isStep(selection string) bool {
+	return tasks.IsSelection(selection) || o.messages || o.resume != ""
+}
+
+// completion returns the command that completes a step.
+func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
+	words := slices.Concat([]string{"farm", o.verb, "--id", report.ID, "--resume", view.StepRest(report)}, o.kept)
+	args := slices.Clone(o.args)
+	if o.verb == "exec" {
+		args[0] = selection
+	} else {
+		words = append(words, "--ns", selection)
+	}
+	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
+		words = append(words, "--")
+	}
+	words = append(words, args...)
+	if slices.Contains(words, "-") {
+		return argv.Quote(words) + " # with the same standard input"
+	}
+	return argv.Quote(words)
+}
+
+// runStep runs a task in each namespace that its Namespace selects, and shows the results.
+func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, o *stepOptions) error {
+	group, err := conn.Select(ctx, t.Namespace)
+	if err != nil {
+		return err
+	}
+	if o.messages {
+		group = group.WithMessages()
+	}
+	resumed, err := view.Resumed(ctx, conn.Client, o.resume)
+	if err != nil {
+		return err
+	}
+	out := &stepOutput{actions: a, conn: conn, src: src, options: o, labelled: tasks.IsSelection(t.Namespace)}
+	out.alone = len(group.Names()) == 1
+	out.typos.SetLimit(parallelRemovals)
+	t.Namespace = ""
+
+	var line atomic.Pointer[string]
+	line.Store(new(""))
+	bar := a.io.Progress(func() string { return *line.Load() })
+	cmdline.NeedsCleanup(ctx)
+	report, err := group.Step(ctx, t, tasks.StepOptions{
+		Detach: o.detach,
+		Cancel: !o.detach,
+		Resume: resumed,
+		Progress: func(ended, total, messages, failed int) {
+			line.Store(new(console.Bar(int64(ended), int64(total)) + " " + view.MessageProgress(messages, failed)))
+		},
+		Result: func(ns string, info *tasks.Info, err error) {
+			if err != nil || o.json || o.detach || hasOutput(info) { // the line would flicker otherwise
+				defer bar.Pause()()
+			}
+			out.add(ctx, ns, info, err)
+		},
+	})
+	bar.End()
+	out.end()
+	if report == nil {
+		return err
+	}
+	if o.detach {
+		a.farm.WarnLocalFarmStops(conn)
+	}
+	if err != nil {
+		a.reportIncomplete(report, group, o, t.ID != "")
+	}
+	switch {
+	case len(out.failed) > 0:
+		return cmdline.ReportedFailures(len(group.Names()), out.failed)
+	case len(report.Messages.Failed) > 0:
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, report.Messages.Failed[0])
+	}
+	return err
+}
+
+// reportIncomplete says where a step has taken effect, and how to complete it.
+func (a *actions) reportIncomplete(report *tasks.StepReport, group *tasks.View, o *stepOptions, hasOwnID bool) {
+	for _, line := range view.FailedMessages(report.Messages.Failed) {
+		a.io.Message("%s", line)
+	}
+	a.io.Message("%s", view.StepEffects(report))
+	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it
+		// The command has no pattern, because that can match other namespaces later.
+		a.io.Message("to complete the step: %s", o.completion(report, view.Selection(group.Names())))
+	}
+}

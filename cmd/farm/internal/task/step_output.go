@@ -1,0 +1,123 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"golang.org/x/sync/errgroup"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/front/assist"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
+	"farm/tasks"
+)
+
+// parallelRemovals is the number of tasks with typos that a step removes at the same time.
+const parallelRemovals = 256
+
+// stepOutput shows the results of a step. An error that neighbours share appears once.
+type stepOutput struct {
+	*actions
+	conn     *connect.Connection
+	src      work.Source
+	options  *stepOptions
+	labelled bool // each line begins with its namespace
+	alone    bool // the step has one namespace, so the command ends with its error
+
+	typos     errgroup.Group
+	failed    []error
+	lastError string   // identifies the newest error that was shown
+	repeated  []string // further namespaces with that error
+}
+
+// add shows the result of a namespace.
+func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err error) {
+	switch {
+	case info == nil:
+	case ctx.Err() != nil && info.State == tasks.Cancelled: // the report of the step names the namespace
+		err = context.Cause(ctx)
+	case s.options.detach:
+		err = s.showSubmitted(&tasks.Submitted{ID: info.ID, Existing: info.State}, s.options.json)
+	default:
+		err = s.showTask(ctx, ns, info)
+	}
+	if err == nil {
+		return
+	}
+	s.failed = append(s.failed, err)
+	if s.alone || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
+		return
+	}
+	reason := err
+	if inner := errors.Unwrap(err); info == nil && inner != nil { // without the ID of the task
+		reason = inner
+	}
+	if !s.repeats(ns, reason.Error()) {
+		s.io.Message("%s: %v", ns, err)
+	}
+}
+
+// showTask shows a finished task, and writes its files.
+func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) error {
+	o, prefix, outDir := s.options, "", s.options.outDir
+	if s.labelled {
+		prefix = ns + ": "
+	}
+	if s.labelled && outDir != "" {
+		outDir = filepath.Join(outDir, ns)
+	}
+	if !o.json {
+		console.Prefixed(s.io.Out, prefix, info.Stdout)
+		console.Prefixed(s.io.Err, prefix, info.Stderr)
+	}
+	failure, failed := errors.AsType[*tasks.TaskError](info.Err())
+	if failed && o.verb == "exec" {
+		s.typos.Go(func() error {
+			assist.RemoveTypo(ctx, s.io, s.conn.Client, info.ID, failure)
+			return nil
+		})
+	}
+	var err error
+	if failed && !o.json && s.repeats(ns, fmt.Sprint(failure, failure.Stack)) {
+		err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, failure)
+	} else {
+		err = work.ShowOutcome(s.io, s.src, info, o.json, prefix)
+	}
+	if err != nil {
+		work.SaveFailedFiles(ctx, s.io, s.conn, info, outDir)
+		return err
+	}
+	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
+}
+
+// repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.
+func (s *stepOutput) repeats(ns, text string) bool {
+	if text == s.lastError {
+		s.repeated = append(s.repeated, ns)
+		return true
+	}
+	s.showRepeated()
+	s.lastError = text
+	return false
+}
+
+func (s *stepOutput) showRepeated() {
+	if len(s.repeated) > 0 {
+		s.io.Message("the same error in %s", view.Selection(s.repeated))
+		s.repeated = nil
+	}
+}
+
+func (s *stepOutput) end() {
+	_ = s.typos.Wait() // its functions return no errors
+	s.showRepeated()
+}
+
+func hasOutput(info *tasks.Info) bool {
+	return info.Value != nil || info.Missing != "" || info.Stdout != "" || info.Stderr != ""
+}

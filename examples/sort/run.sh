@@ -1,0 +1,45 @@
+#!/bin/sh
+# Sorts 10,006 shuffled numbers in eight namespaces, and writes them to sorted.txt.
+#
+#   FARM   the farm command; default: farm. Use an absolute path or a command in PATH.
+set -eu
+FARM=${FARM:-farm}
+
+seq 10006 | awk '{print $1 * 7919 % 10007}' | "$FARM" scatter 'sort{0..7}' keys -
+"$FARM" exec 'sort{0..7}' - <<'EOF'
+import ("farm"; "fmt"; "sort")
+
+const parts, perPart = 8, 16
+
+var samples, mine []int
+
+func Sample(some []int) { samples = append(samples, some...) }
+func Take(some []int)   { mine = append(mine, some...) }
+
+// announce gives every part the same few keys of this part.
+func announce() {
+	for i := range parts {
+		farm.Send(fmt.Sprint("sort", i), "Sample", keys[:perPart])
+	}
+}
+
+// shuffle sends each key to the part that owns its range of the samples.
+func shuffle() {
+	sort.Ints(samples)
+	buckets := make([][]int, parts)
+	for _, key := range keys {
+		owner := sort.SearchInts(samples[1:], key) / perPart
+		buckets[owner] = append(buckets[owner], key)
+	}
+	for i, bucket := range buckets {
+		farm.Send(fmt.Sprint("sort", i), "Take", bucket)
+	}
+}
+EOF
+
+"$FARM" exec --messages 'sort{0..7}' 'announce()'
+"$FARM" exec --messages 'sort{0..7}' 'shuffle()'
+"$FARM" exec 'sort{0..7}' 'sort.Ints(mine)'
+"$FARM" gather --lines 'sort{0..7}' mine >sorted.txt
+seq 10006 | cmp - sorted.txt
+echo "sorted.txt has all 10006 keys in order"

@@ -1,0 +1,159 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"farm/scheduler"
+	"farm/tasks"
+)
+
+func TestSteps(t *testing.T) {
+	c := startSecured(t)
+	for name, test := range map[string]func(teller){
+		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
+		"rights": testStepRights, "undo": testUndo,
+	} {
+		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
+	}
+}
+
+// group returns a view with messages, whose namespaces have the variables n and d.
+func (x teller) group(names ...string) *tasks.View {
+	x.t.Helper()
+	v := x.View(names...).WithMessages()
+	x.must(x.step(v, "", `import ("farm"; "time"); n, d := 0, 0
+		func Add() { n++ }
+		func Divide() { n += 6 / d }
+		func Hang() { farm.Wait(d < 0) }
+		func Pass(left int) { time.Sleep(time.Millisecond); n++; if left > 0 { farm.Send(farm.Namespace(), "Pass", left-1) } }`))
+	return v
+}
+
+func (x teller) step(v *tasks.View, id, source string) error {
+	_, err := v.Run(x.ctx, tasks.Task{ID: id, Source: source})
+	return err
+}
+
+// No worker takes these tasks, so the last one exists only if the client waits for no result.
+func testStepSubmitsAll(x teller) {
+	v, err := x.Select(x.ctx, "all{0..599}")
+	x.must(err)
+	ctx, interrupt := context.WithCancel(x.ctx)
+	defer interrupt()
+	reports := make(chan *tasks.StepReport, 1)
+	go func() {
+		r, _ := v.Step(ctx, tasks.Task{ID: "all", Source: "1", Labels: map[string]string{"no": "worker"}}, tasks.StepOptions{Cancel: true})
+		reports <- r
+	}()
+	eventually(x.t, "the last task exists", func() bool {
+		_, err := x.Get(x.ctx, "all-599")
+		return err == nil
+	})
+	interrupt()
+	if r := <-reports; len(r.Changed) > 0 || len(r.Unchanged)+len(r.Unknown) != 600 {
+		x.t.Errorf("got %+v", r)
+	}
+}
+
+func testStepMessages(x teller) {
+	v := x.group("m0", "m1")
+	x.exec("m0", `_ = farm.Send("m1", "Hang")`, "") // belongs to somebody else
+	x.must(x.step(v, "", `me := farm.Namespace()
+		farm.Submit(farm.Task{Namespace: me, Source: "n = -1", Delay: time.Hour})
+		farm.Submit(farm.Task{ID: "own-" + me, Namespace: me, Source: "Pass(9)"})`))
+	x.expect("n", []int{10, 10}, "m0", "m1")
+
+	v = x.group("m2")
+	x.exec("m2", `_ = farm.Submit(farm.Task{Namespace: "m2", Source: "1", Delay: time.Hour})`, "")
+	x.wantMessages(v, 0, 0)
+	x.exec("m2", `_ = farm.Submit(farm.Task{Namespace: "m2", Source: "1", Labels: map[string]string{"no": "worker"}})`, "")
+	x.wantMessages(v, 1, 0)
+}
+
+func (x teller) wantMessages(v *tasks.View, due, failed int) {
+	x.t.Helper()
+	m, err := v.Messages(x.ctx)
+	x.must(err)
+	if m.Due != due || len(m.Failed) != failed {
+		x.t.Errorf("got %+v, want %d due and %d failed", m, due, failed)
+	}
+}
+
+func testFailedMessage(x teller) {
+	v := x.group("f0", "f1")
+	task := tasks.Task{ID: "f", Source: `n++; farm.Send("f1", "Divide")`}
+	for range 2 { // the second call is that of a client which has lost the first answer
+		_, err := v.Run(x.ctx, task)
+		if e, ok := errors.AsType[*tasks.NamespaceError](err); !ok || e.Namespace != "f1" {
+			x.t.Errorf("got %v", err)
+		}
+	}
+	x.wantMessages(v, 0, 1)
+	x.must(x.step(v, "", "d = 2"))
+	_, err := v.Step(x.ctx, task, tasks.StepOptions{Resume: x.View()})
+	x.must(err)
+	x.expect("n", []int{1, 7}, "f0", "f1")
+	x.wantMessages(v, 0, 0)
+}
+
+func testExpiredMessage(x teller) {
+	v := x.group("e0")
+	const source = `farm.Submit(farm.Task{ID: "brief", Namespace: "e0", Source: "Divide()", Keep: time.Second})`
+	x.must(x.step(x.View("e0"), "e", source))
+	eventually(x.t, "the message expires", func() bool {
+		_, err := x.Get(x.ctx, "brief")
+		return errors.Is(err, tasks.ErrNotFound)
+	})
+	if got, want := fmt.Sprint(x.step(v, "e", source)), "?: message ?: error: the farm no longer keeps this failed message of task e-0"; got != want {
+		x.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func testStepRights(x teller) {
+	if x.step(x.group("secret"), "secret", `farm.Send("secret", "Divide")`) == nil {
+		x.t.Error("the message has succeeded")
+	}
+	x.Client = x.cluster.login(x.cluster.token(tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"mine*"}}))
+	v := x.group("mine0", "mine1")
+	x.must(x.step(v, "mine", "Pass(2)"))
+	x.expect("n", []int{3, 3}, "mine0", "mine1")
+	_, err := v.Undo(x.ctx, "mine")
+	x.must(err)
+	x.wantMessages(x.View("secret"), 0, 0)
+	_, err = v.Step(x.ctx, tasks.Task{ID: "secret"}, tasks.StepOptions{Resume: x.View()})
+	x.fails(err, tasks.ErrDenied, "task secret-0")
+}
+
+func testUndo(x teller) {
+	v := x.group("u0", "u1")
+	x.group("outside")
+	x.must(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`))
+	_, err := x.View("u0").Undo(x.ctx, "u")
+	x.fails(err, tasks.ErrInvalid, "also run in u1")
+	for _, want := range [][]string{{"u0", "u1"}, nil} {
+		restored, err := v.Undo(x.ctx, "u")
+		x.must(err)
+		if !slices.Equal(restored, want) {
+			x.t.Errorf("restored %v, want %v", restored, want)
+		}
+		x.expect("n", []int{0, 0, 2}, "u0", "u1", "outside")
+	}
+
+	x.must(x.step(v, "covered", "n++"))
+	for range scheduler.HistoryVersions { // in the end, the history has no trace of the step
+		x.exec("u1", "d++", "")
+		_, err = v.Undo(x.ctx, "covered")
+		x.fails(err, tasks.ErrConflict, "later work")
+	}
+	x.expect("n", []int{1, 1}, "u0", "u1")
+
+	x.must(x.step(v, "long", "Pass(10)"))
+	_, err = v.Undo(x.ctx, "long")
+	x.fails(err, tasks.ErrConflict, "changed it too often")
+	_, err = v.Undo(x.ctx, "none")
+	x.fails(err, tasks.ErrNotFound, "no step none")
+}

@@ -1,0 +1,116 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"farm/internal/work/feature"
+)
+
+// StepOptions configure [View.Step]. All fields are optional.
+type StepOptions struct {
+	// Detach ends the call when the farm has all tasks. The Info of a result then has only the ID, the namespace and, if the
+	// task existed before, its state.
+	Detach bool
+	// Cancel cancels the unfinished tasks when the context ends, and takes a few seconds to learn their outcomes. Messages
+	// that are on their way continue.
+	Cancel bool
+	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
+	// and a task that has failed or was cancelled there runs again. With WithMessages, all failed messages run again too.
+	Resume *View
+	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
+	Prepare func(*Task) error
+	// Result receives the outcome of each namespace as from Client.Run, in the order of the view and on the caller's goroutine.
+	Result func(namespace string, info *Info, err error)
+	// Progress receives the numbers of ended tasks and of all tasks, and after the last task those of the unfinished and the failed
+	// messages. The calls come one at a time, and must not block.
+	Progress func(ended, total, messages, failed int)
+}
+
+// StepReport tells where a step has taken effect. The lists are in the order of the view.
+type StepReport struct {
+	ID        string
+	Changed   []string // the task has succeeded
+	Unchanged []string // the task has failed, was cancelled, or was not submitted
+	Unknown   []string // the task may still run, or the client has not learnt its outcome
+	Messages  Messages // only with WithMessages
+}
+
+// Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps no results. Step submits all
+// tasks without waiting for any, so only the farm limits how many run. If the farm is full, the later tasks follow when
+// earlier ones have ended.
+//
+// The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
+// *NamespaceError for each failed message.
+func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
+	if err := v.checkStep(ctx, &t, &o); err != nil {
+		return nil, err
+	}
+	s, err := newStep(v, t, o)
+	if err != nil {
+		return nil, err
+	}
+	if v.messages && o.Resume != nil {
+		if err := s.retryMessages(ctx); err != nil {
+			return nil, err
+		}
+	}
+	s.run(ctx)
+	report, err := s.report()
+	if !v.messages {
+		return report, err
+	}
+	var waitErr error
+	report.Messages, waitErr = s.awaitMessages(ctx)
+	if waitErr == nil && len(report.Messages.Failed) == 0 {
+		return report, err
+	}
+	errs := []error{err, waitErr}
+	for _, failed := range report.Messages.Failed {
+		errs = append(errs, failed)
+	}
+	return report, errors.Join(errs...)
+}
+
+// defaultKeep is the time for which the farm keeps a task without Keep.
+const defaultKeep = 7 * 24 * time.Hour
+
+func (t *Task) expiresEarly() bool { return t.Keep != 0 && t.Keep < defaultKeep }
+
+func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
+	switch {
+	case t.Namespace != "" || t.Unique.Key != "":
+		return fmt.Errorf("%w: a task for all namespaces of a view has no Namespace and no unique key", ErrInvalid)
+	case len(v.names) == 0:
+		return errEmptyView
+	case o.Resume != nil && t.ID == "":
+		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
+	case !v.messages:
+		return nil
+	case o.Detach:
+		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)
+	case t.Job != "" || t.expiresEarly(): // the record of the task remembers a failed message that has expired
+		return fmt.Errorf("%w: a step that includes its messages belongs to no job, and is kept for at least 7 days", ErrInvalid)
+	}
+	return v.c.conn.Require(ctx, feature.StepMessages)
+}
+
+// stepTaskID returns the ID of a step's task for a position in the view.
+func stepTaskID(step string, position int) string { return step + "-" + strconv.Itoa(position) }
+
+// Exec executes a cell in each namespace and waits for all. The tasks are in the order of the view,
+// failed ones included. An element is nil if its task is not known.
+func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
+	return v.Run(ctx, Task{Source: source})
+}
+
+// Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no unique key. If it has
+// an ID, the tasks have the IDs ID-0, ID-1 and so on. Its program and its files travel only once. See also [View.Step].
+func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
+	var infos []*Info
+	_, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})
+	return infos, err
+}

@@ -1,0 +1,120 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+// WithMessages returns a view whose steps include their messages. Exec, Run, Step and CallEach then end only when the subtasks
+// of their tasks have ended, and the subtasks of those. They fail if one has failed or was cancelled. They wait neither for
+// timers, which are subtasks with a delay or a start time, nor for the messages of other steps. It needs feature level 8.
+func (v *View) WithMessages() *View {
+	w := *v
+	w.messages = true
+	return &w
+}
+
+// Messages describes the messages of a step, or those to some namespaces.
+type Messages struct {
+	Due int // unfinished messages of a step; from View.Messages, the namespaces in which one runs or waits for its turn
+	// Failed has up to 100 failed or cancelled messages, each with its receiver and a *TaskError. The receiver is "?" if there
+	// is none, or if the farm does not tell it.
+	Failed []*NamespaceError
+}
+
+// maxFailedMessages is the greatest length of Messages.Failed.
+const maxFailedMessages = 100
+
+// Messages tells whether the variables of the view may lack the effects of messages. Call it before you read them. It
+// returns the newest failed message of each namespace. Timers and unfinished calls of deployed methods do not count. Below
+// feature level 8, the error is errors.ErrUnsupported.
+func (v *View) Messages(ctx context.Context) (Messages, error) {
+	if known, err := v.c.conn.SeemsToHave(ctx, feature.StepMessages); !known {
+		return Messages{}, cmp.Or(err, fmt.Errorf("%w: %w", errors.ErrUnsupported, feature.StepMessages.Refusal()))
+	}
+	return v.c.listMessages(ctx, v.names, v.stale, func(part []string) *api.ListMessages { return &api.ListMessages{Namespaces: part} })
+}
+
+// messagesFrom returns the messages of finished tasks. The requests see different moments, but a task without
+// unfinished messages gets no new ones.
+func (c *Client) messagesFrom(ctx context.Context, ids []string) (Messages, error) {
+	return c.listMessages(ctx, ids, false, func(part []string) *api.ListMessages { return &api.ListMessages{Origins: part} })
+}
+
+func (c *Client) listMessages(ctx context.Context, names []string, stale bool, request func([]string) *api.ListMessages) (Messages, error) {
+	var all Messages
+	for part := range slices.Chunk(names, maxPage) {
+		r, err := c.conn.Do(ctx, &api.Call{Stale: stale, Op: &api.Call_ListMessages{ListMessages: request(part)}}, false)
+		if err != nil {
+			return Messages{}, fmt.Errorf("ask for messages: %w", err)
+		}
+		all.Due += int(r.GetMessages().GetDue())
+		failed := r.GetMessages().GetFailed()
+		for _, t := range failed[:min(len(failed), maxFailedMessages-len(all.Failed))] {
+			reason := fmt.Errorf("message %s: %w", cmp.Or(t.Id, "?"), newInfo(t).Err())
+			all.Failed = append(all.Failed, &NamespaceError{cmp.Or(t.Namespace, "?"), reason})
+		}
+	}
+	return all, nil
+}
+
+// senders returns the IDs of the step's tasks that have succeeded. Only those have sent messages.
+func (s *step) senders() (ids []string) {
+	for _, m := range s.all {
+		if m.effect == tookEffect {
+			ids = append(ids, m.id)
+		}
+	}
+	return ids
+}
+
+// awaitMessages waits for the end of the step's messages. With an error, it returns their last known state.
+func (s *step) awaitMessages(ctx context.Context) (last Messages, err error) {
+	ids := s.senders()
+	for began := time.Now(); ; pause(ctx, began) {
+		now, err := s.c.messagesFrom(ctx, ids)
+		if err != nil {
+			return last, err
+		}
+		// A message can wait for a namespace in which the step has failed, and would then hide that failure for ever.
+		if now.Due == 0 || len(ids) < len(s.all) {
+			return now, nil
+		}
+		last = now
+		s.progress(0, now)
+	}
+}
+
+// retryMessages lets the failed messages of a resumed step run again, each once.
+func (s *step) retryMessages(ctx context.Context) error {
+	var ids []string
+	for _, m := range s.all {
+		ids = append(ids, m.id)
+	}
+	retried := map[string]bool{"": true} // a message without an ID cannot run again
+	for known := 0; known < len(retried); {
+		known = len(retried)
+		messages, err := s.c.messagesFrom(ctx, ids)
+		if err != nil {
+			return err
+		}
+		for _, failed := range slices.Backward(messages.Failed) { // the farm lists the newest of a sender first
+			e, ok := errors.AsType[*TaskError](failed)
+			if !ok || retried[e.Task] {
+				continue
+			}
+			retried[e.Task] = true
+			if _, err := s.c.Retry(ctx, e.Task); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
