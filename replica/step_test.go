@@ -15,7 +15,7 @@ func TestSteps(t *testing.T) {
 	c := startSecured(t)
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
-		"rights": testStepRights, "undo": testUndo,
+		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
 	}
@@ -128,6 +128,23 @@ func testStepRights(x teller) {
 	x.fails(err, tasks.ErrDenied, "task secret-0")
 }
 
+func testStepAfterSingleTask(x teller) {
+	v := x.group("single")
+	_, err := x.Submit(x.ctx, tasks.Task{ID: "single", Namespace: "single", Source: "Pass(4)"})
+	x.must(err)
+	x.must(x.step(v, "single", "Pass(4)"))
+	x.expect("n", []int{5}, "single")
+}
+
+func testPartialResume(x teller) {
+	v := x.group("p0", "p1")
+	if x.step(v, "p", "Divide()") == nil {
+		x.t.Error("the step has succeeded")
+	}
+	_, err := v.Step(x.ctx, tasks.Task{ID: "p", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
+	x.fails(err, tasks.ErrInvalid, "not succeeded here")
+}
+
 func testUndo(x teller) {
 	v := x.group("u0", "u1")
 	x.group("outside")
@@ -142,6 +159,7 @@ func testUndo(x teller) {
 		}
 		x.expect("n", []int{0, 0, 2}, "u0", "u1", "outside")
 	}
+	x.fails(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`), tasks.ErrConflict, "was undone")
 
 	x.must(x.step(v, "covered", "n++"))
 	for range scheduler.HistoryVersions { // in the end, the history has no trace of the step

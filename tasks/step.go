@@ -53,6 +53,9 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
+	if err := s.recall(ctx, v); err != nil {
+		return nil, err
+	}
 	if v.messages && o.Resume != nil {
 		if err := s.retryMessages(ctx); err != nil {
 			return nil, err

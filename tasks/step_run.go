@@ -31,6 +31,7 @@ type step struct {
 	members  []*member // those that take part in this call
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
+	isSlow   atomic.Bool   // see takeRoom
 
 	mu      sync.Mutex
 	drained sync.Cond // tells that held has fallen

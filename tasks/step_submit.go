@@ -51,7 +51,7 @@ func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn fu
 	}
 	size := int64(proto.Size(msg) + waitingOverhead)
 	mayWait := !s.options.Detach && (hasReader || len(t.Shared) == 0) // each submission opens the shared files
-	if mayWait && s.c.stepRoom.TryAcquire(size) {
+	if mayWait && s.takeRoom(ctx, size) {
 		defer s.c.stepRoom.Release(size)
 		msg.Wait = true
 		endTurn()
@@ -69,6 +69,28 @@ func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn fu
 		return s.c.finalResult(ctx, answer)
 	}
 	return nil, nil
+}
+
+// roomPatience is the time for which a submission waits until earlier ones have their results.
+const roomPatience = time.Second
+
+// takeRoom reports whether it has got room for a request that waits for its result. A step that fills the room itself waits
+// for it, but only while results come quickly: its first tasks may be waiting for its last ones.
+func (s *step) takeRoom(ctx context.Context, size int64) bool {
+	if s.c.stepRoom.TryAcquire(size) {
+		return true
+	}
+	fillsRoom := size*int64(len(s.members)) > maxWaitingBytes
+	if !fillsRoom || s.isSlow.Load() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, roomPatience)
+	defer cancel()
+	if s.c.stepRoom.Acquire(ctx, size) != nil {
+		s.isSlow.Store(true)
+		return false
+	}
+	return true
 }
 
 func isSmall(t *api.Task) bool {

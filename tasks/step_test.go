@@ -66,6 +66,34 @@ func TestStepInAFullFarm(t *testing.T) {
 	}
 }
 
+func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
+	for _, length := range []time.Duration{roomPatience / 10, 3 * roomPatience} {
+		faketime.Test(t, func(t *testing.T) {
+			var reads atomic.Int64
+			c := dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+				switch s := c.GetSubmit(); {
+				case c.GetWait() != nil:
+					reads.Add(1)
+					return fake.Done(c.GetWait().Id)
+				case s == nil:
+					return fake.Default(n, st, c)
+				case !s.Wait:
+					return &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: s.Id, State: "queued"}}}
+				}
+				done := fake.Done(c.GetSubmit().Id)
+				done.Seq = c.Seq
+				time.AfterFunc(length, func() { st.Send(done) })
+				return nil
+			}))
+			v, _ := c.Select(t.Context(), "c{1..4500}")
+			_, err := v.Exec(t.Context(), "1")
+			if isSlow := length > roomPatience; err != nil || isSlow != (reads.Load() > 0) {
+				t.Errorf("tasks of %v: %d reads and %v", length, reads.Load(), err)
+			}
+		})
+	}
+}
+
 func TestStepHoldsFewResults(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const size = 1 << 20

@@ -16,7 +16,7 @@ import (
 
 // Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
 // includes the changes of the step's messages there. Their effects in other namespaces stay, and so do timers. Undo returns the
-// namespaces that it has restored, and needs feature level 8.
+// namespaces that it has restored, and needs feature level 8. To run the step again, use another ID.
 //
 // Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would be lost, if tasks are
 // unfinished, or if a history lacks the earlier content. A namespace that changes after the check keeps its content, and is in
@@ -35,6 +35,9 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 		return err
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := u.mark(ctx, plans); err != nil {
 		return nil, err
 	}
 	restored = make([]string, len(v.names))
@@ -101,6 +104,19 @@ func (u *undoing) findTasks(ctx context.Context) error {
 	return err
 }
 
+// undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with it.
+func undoMark(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }
+
+// mark gives the first request the ID by which View.Step recognizes an undone step, unless an earlier call has used it.
+func (u *undoing) mark(ctx context.Context, plans []*api.RestoreNamespace) error {
+	earlier, err := u.view.c.findTask(ctx, undoMark(u.step))
+	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })
+	if earlier == nil && first >= 0 {
+		plans[first].Id = undoMark(u.step)
+	}
+	return err
+}
+
 // owns reports whether the step or one of its messages has made a version.
 func (u *undoing) owns(v *api.Version) bool { return u.tasks[v.Task] || u.tasks[v.Origin] }
 
@@ -115,7 +131,7 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 	if r.GetHistory().GetBusy() {
 		return nil, fmt.Errorf("%w: it has unfinished tasks: wait for them, or cancel them", ErrConflict)
 	}
-	prefix := fmt.Sprintf("undo-%.8x-", sha256.Sum256([]byte(u.step)))
+	prefix := undoMark(u.step)
 	versions := r.GetHistory().GetVersions()
 	before := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
 	if before < 0 {
@@ -130,7 +146,7 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 	case !base.Restorable:
 		return nil, fmt.Errorf("%w: the step has overwritten more data than the history keeps", ErrConflict)
 	}
-	return &api.RestoreNamespace{Id: prefix + NewID(), Namespace: name, Version: base.Number, Expected: versions[0].Number}, nil
+	return &api.RestoreNamespace{Id: prefix + "-" + NewID(), Namespace: name, Version: base.Number, Expected: versions[0].Number}, nil
 }
 
 // precedes reports whether the rest of a history is sure to be free of the step's changes.

@@ -1,0 +1,75 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+// recall compares a step with what earlier calls have done under its ID.
+func (s *step) recall(ctx context.Context, v *View) error {
+	if !s.mayExist {
+		return nil
+	}
+	if s.wasUndone(ctx) { // its tasks have succeeded, so they would not run again
+		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID", ErrConflict, s.task.ID)
+	}
+	isResumed := s.options.Resume != nil
+	if len(s.all) == 1 && (v.messages || isResumed) {
+		if err := s.adoptSingleTask(ctx); err != nil {
+			return err
+		}
+	}
+	if !isResumed {
+		return nil
+	}
+	return v.each(func(i int, _ *Namespace) error { return s.checkLeftOut(ctx, s.all[i]) })
+}
+
+// wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
+func (s *step) wasUndone(ctx context.Context) bool {
+	if known, _ := s.c.conn.SeemsToHave(ctx, feature.StepUndo); !known {
+		return false
+	}
+	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
+	return mark != nil
+}
+
+// adoptSingleTask lets a step in one namespace continue a task there that has the ID of the step itself. The same command
+// without --messages submits such a task, and the cell must not run twice.
+func (s *step) adoptSingleTask(ctx context.Context) error {
+	t, err := s.c.findTask(ctx, s.task.ID)
+	if m := s.all[0]; t != nil && t.Namespace == m.namespace {
+		m.id = s.task.ID
+	}
+	return err
+}
+
+// checkLeftOut returns an error if Resume leaves out a member whose task has not succeeded. A missing task can have expired.
+func (s *step) checkLeftOut(ctx context.Context, m *member) error {
+	if m.effect != tookEffect {
+		return nil
+	}
+	t, err := s.c.findTask(ctx, m.id)
+	switch {
+	case t == nil:
+		return err
+	case t.Namespace != m.namespace:
+		return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, m.id, t.Namespace)
+	case State(t.State) != Succeeded:
+		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
+	}
+	return nil
+}
+
+// findTask returns a task without its large result, or nil if there is none.
+func (c *Client) findTask(ctx context.Context, id string) (*api.Task, error) {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}, false)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	}
+	return r.GetTask(), err
+}
