@@ -16,6 +16,7 @@ func TestSteps(t *testing.T) {
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
+		"grown": testStepInGrownGroup,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
 	}
@@ -143,6 +144,12 @@ func testPartialResume(x teller) {
 	}
 	_, err := v.Step(x.ctx, tasks.Task{ID: "p", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
 	x.fails(err, tasks.ErrInvalid, "not succeeded here")
+}
+
+func testStepInGrownGroup(x teller) {
+	x.must(x.step(x.group("g0", "g2"), "g", "n++"))
+	x.fails(x.step(x.View("g0", "g1", "g2"), "g", "n++"), tasks.ErrConflict, "belongs to g2")
+	x.expect("n", []int{1, 1}, "g0", "g2")
 }
 
 func testUndo(x teller) {

@@ -115,5 +115,8 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
 	var infos []*Info
 	_, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})
+	if _, ok := errors.AsType[*ViewError](err); ok && infos == nil { // a namespace has kept the step from beginning
+		infos = make([]*Info, len(v.names))
+	}
 	return infos, err
 }

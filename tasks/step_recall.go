@@ -23,10 +23,10 @@ func (s *step) recall(ctx context.Context, v *View) error {
 			return err
 		}
 	}
-	if !isResumed {
+	if !isResumed && !s.hasBegun(ctx) {
 		return nil
 	}
-	return v.each(func(i int, _ *Namespace) error { return s.checkLeftOut(ctx, s.all[i]) })
+	return v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) })
 }
 
 // wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
@@ -48,18 +48,23 @@ func (s *step) adoptSingleTask(ctx context.Context) error {
 	return err
 }
 
-// checkLeftOut returns an error if Resume leaves out a member whose task has not succeeded. A missing task can have expired.
-func (s *step) checkLeftOut(ctx context.Context, m *member) error {
-	if m.effect != tookEffect {
-		return nil
-	}
+// hasBegun reports whether the farm has the first task of the step. The submissions report a farm that does not answer.
+func (s *step) hasBegun(ctx context.Context) bool {
+	first, _ := s.c.findTask(ctx, s.all[0].id)
+	return first != nil
+}
+
+// checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It
+// also does if Resume leaves out a member whose task has not succeeded. A missing task can have expired.
+func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
+	isLeftOut := m.effect == tookEffect
 	t, err := s.c.findTask(ctx, m.id)
 	switch {
 	case t == nil:
 		return err
 	case t.Namespace != m.namespace:
-		return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, m.id, t.Namespace)
-	case State(t.State) != Succeeded:
+		return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did, or use another ID", ErrConflict, m.id, t.Namespace)
+	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	}
 	return nil
