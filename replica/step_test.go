@@ -15,7 +15,8 @@ func TestSteps(t *testing.T) {
 	c := startSecured(t)
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
-		"rights": testStepRights, "undo": testUndo,
+		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
+		"grown": testStepInGrownGroup,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
 	}
@@ -128,6 +129,29 @@ func testStepRights(x teller) {
 	x.fails(err, tasks.ErrDenied, "task secret-0")
 }
 
+func testStepAfterSingleTask(x teller) {
+	v := x.group("single")
+	_, err := x.Submit(x.ctx, tasks.Task{ID: "single", Namespace: "single", Source: "Pass(4)"})
+	x.must(err)
+	x.must(x.step(v, "single", "Pass(4)"))
+	x.expect("n", []int{5}, "single")
+}
+
+func testPartialResume(x teller) {
+	v := x.group("p0", "p1")
+	if x.step(v, "p", "Divide()") == nil {
+		x.t.Error("the step has succeeded")
+	}
+	_, err := v.Step(x.ctx, tasks.Task{ID: "p", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
+	x.fails(err, tasks.ErrInvalid, "not succeeded here")
+}
+
+func testStepInGrownGroup(x teller) {
+	x.must(x.step(x.group("g0", "g2"), "g", "n++"))
+	x.fails(x.step(x.View("g0", "g1", "g2"), "g", "n++"), tasks.ErrConflict, "belongs to g2")
+	x.expect("n", []int{1, 1}, "g0", "g2")
+}
+
 func testUndo(x teller) {
 	v := x.group("u0", "u1")
 	x.group("outside")
@@ -142,6 +166,7 @@ func testUndo(x teller) {
 		}
 		x.expect("n", []int{0, 0, 2}, "u0", "u1", "outside")
 	}
+	x.fails(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`), tasks.ErrConflict, "was undone")
 
 	x.must(x.step(v, "covered", "n++"))
 	for range scheduler.HistoryVersions { // in the end, the history has no trace of the step
