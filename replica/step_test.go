@@ -18,7 +18,7 @@ func TestSteps(t *testing.T) {
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup,
 	} {
-		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
+		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
 }
 
@@ -115,7 +115,7 @@ func testExpiredMessage(x teller) {
 }
 
 func testStepRights(x teller) {
-	if x.step(x.group("secret"), "secret", `farm.Send("secret", "Divide")`) == nil {
+	if x.step(x.group("secret", "secret2"), "secret", `farm.Send("secret", "Divide")`) == nil {
 		x.t.Error("the message has succeeded")
 	}
 	x.Client = x.cluster.login(x.cluster.token(tasks.TokenOptions{Role: tasks.RoleRun, Namespaces: []string{"mine*"}}))
@@ -135,6 +135,14 @@ func testStepAfterSingleTask(x teller) {
 	x.must(err)
 	x.must(x.step(v, "single", "Pass(4)"))
 	x.expect("n", []int{5}, "single")
+
+	x.must(x.step(v, "reverse", "n++"))
+	_, err = x.Run(x.ctx, tasks.Task{ID: "reverse", Namespace: "single", Source: "n++"})
+	x.must(err)
+	x.expect("n", []int{6}, "single")
+	_, err = v.Undo(x.ctx, "reverse")
+	x.must(err)
+	x.expect("n", []int{5}, "single")
 }
 
 func testPartialResume(x teller) {
@@ -144,6 +152,8 @@ func testPartialResume(x teller) {
 	}
 	_, err := v.Step(x.ctx, tasks.Task{ID: "p", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
 	x.fails(err, tasks.ErrInvalid, "not succeeded here")
+	_, err = v.Step(x.ctx, tasks.Task{ID: "typo", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
+	x.fails(err, tasks.ErrNotFound, "check the ID")
 }
 
 func testStepInGrownGroup(x teller) {

@@ -41,7 +41,7 @@ type StepReport struct {
 
 // Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps no results. Step submits all
 // tasks without waiting for any, so only the farm limits how many run. If the farm is full, the later tasks follow when
-// earlier ones have ended.
+// earlier ones have ended. With Task.Within, which counts from each submission, Step submits 64 tasks at a time.
 //
 // The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
 // *NamespaceError for each failed message.
@@ -111,7 +111,8 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 }
 
 // Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no unique key. If it has
-// an ID, the tasks have the IDs ID-0, ID-1 and so on. Its program and its files travel only once. See also [View.Step].
+// an ID, the tasks have the IDs ID-0, ID-1 and so on; a single one with WithMessages has the ID itself.
+// Its program and its files travel only once. See also [View.Step].
 func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
 	var infos []*Info
 	_, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})

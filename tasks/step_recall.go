@@ -18,7 +18,7 @@ func (s *step) recall(ctx context.Context, v *View) error {
 		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID", ErrConflict, s.task.ID)
 	}
 	isResumed := s.options.Resume != nil
-	if len(s.all) == 1 && (v.messages || isResumed) {
+	if v.messages || isResumed {
 		if err := s.adoptSingleTask(ctx); err != nil {
 			return err
 		}
@@ -38,12 +38,15 @@ func (s *step) wasUndone(ctx context.Context) bool {
 	return mark != nil
 }
 
-// adoptSingleTask lets a step in one namespace continue a task there that has the ID of the step itself. The same command
-// without --messages submits such a task, and the cell must not run twice.
+// adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same command without --messages
+// submits such a task, and the cell must not run twice. The view can have grown since.
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
-	if m := s.all[0]; t != nil && t.Namespace == m.namespace {
-		m.id = s.task.ID
+	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
+	for _, m := range s.all {
+		if beginsAlone || t.GetNamespace() == m.namespace {
+			m.id = s.task.ID
+		}
 	}
 	return err
 }
@@ -55,13 +58,16 @@ func (s *step) hasBegun(ctx context.Context) bool {
 }
 
 // checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It
-// also does if Resume leaves out a member whose task has not succeeded. A missing task can have expired.
+// also does if Resume leaves out a member whose task has not succeeded. With a short Keep, that task can have expired.
 func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
 	isLeftOut := m.effect == tookEffect
 	t, err := s.c.findTask(ctx, m.id)
 	switch {
-	case t == nil:
+	case err != nil:
 		return err
+	case t == nil && isLeftOut && !s.task.expiresEarly():
+		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, m.id)
+	case t == nil:
 	case t.Namespace != m.namespace:
 		return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did, or use another ID", ErrConflict, m.id, t.Namespace)
 	case isLeftOut && State(t.State) != Succeeded:

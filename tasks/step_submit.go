@@ -21,9 +21,16 @@ const (
 	smallAnswer     = 4 << 10  // bytes of a result that a step keeps before it has a reader
 )
 
+// pacedParallel is the number of unfinished tasks of a step with Task.Within. That deadline counts from the submission, so the
+// last tasks of a large view would spend it in the queue.
+const pacedParallel = 64
+
 // submitAll submits the tasks of all members.
 func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	turns := make(chan struct{}, stepParallel)
+	if s.task.Within != 0 {
+		turns = make(chan struct{}, pacedParallel)
+	}
 	for i, m := range s.members {
 		turns <- struct{}{}
 		go func() {
@@ -54,7 +61,9 @@ func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn fu
 	if mayWait && s.takeRoom(ctx, size) {
 		defer s.c.stepRoom.Release(size)
 		msg.Wait = true
-		endTurn()
+		if t.Within == 0 {
+			endTurn()
+		}
 	}
 	answer, err := s.offer(ctx, m, &t, msg)
 	if errors.Is(err, ErrLimit) && !s.options.Detach {

@@ -66,6 +66,20 @@ func TestStepInAFullFarm(t *testing.T) {
 	}
 }
 
+func TestStepWithRelativeDeadlineIsPaced(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		node := &narrowNode{room: 1000, ends: map[string]time.Time{}}
+		v, _ := dialFake(t, Options{}, fake.Start(t, node.answer)).Select(t.Context(), "c{1..200}")
+		began := time.Now()
+		if _, err := v.Run(t.Context(), Task{Source: "1", Within: 2 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		if waves := int(time.Since(began) / time.Second); waves != 4 { // of fake time
+			t.Errorf("the tasks came in %d waves, want 4", waves)
+		}
+	})
+}
+
 func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
 	for _, length := range []time.Duration{roomPatience / 10, 3 * roomPatience} {
 		faketime.Test(t, func(t *testing.T) {

@@ -69,6 +69,10 @@ func (u *undoing) findTasks(ctx context.Context) error {
 	err := u.view.each(func(i int, n *Namespace) error {
 		id := stepTaskID(u.step, i)
 		t, err := c.farm.TaskWithOptions(ctx, id)
+		if errors.Is(err, ErrNotFound) && len(u.view.names) == 1 { // see adoptSingleTask
+			id = u.step
+			t, err = c.farm.TaskWithOptions(ctx, id)
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		u.tasks[id] = true

@@ -12,7 +12,8 @@ func TestStepsOnARealFarm(t *testing.T) {
 	want := func(code int, out, said string, args ...string) {
 		t.Helper()
 		r := runProcess(t, dir, "", args...)
-		if r.code != code || r.out != out || !strings.Contains(r.err, said) || said == "" && r.err != "" {
+		saysTooMuch := said == "" && r.err != ""
+		if r.code != code || r.out != out || !strings.Contains(r.err, said) || saysTooMuch {
 			t.Errorf("%q: got %+v, want %d, %q and %q", args, r, code, out, said)
 		}
 	}

@@ -23,12 +23,12 @@ var replCommands = []struct {
 	name, arg, does string
 	run             func(r *repl, ctx context.Context, arg string) error
 }{
-	{":vars", "", "list the variables with their types and sizes", (*repl).vars},
-	{":decls", "", "list imports, types, functions and constants as Go source", (*repl).decls},
-	{":type", "NAME", "describe a name, such as x, f, T, strings.Cut or x.field", (*repl).typeOf},
-	{":undo", "", "restore the version before the last change; again: go further back", (*repl).undo},
-	{":timeout", "T", "let each later cell run for the time T, such as 2h (at first: 10m)", (*repl).setTimeout},
-	{":quit", "", "leave, like Ctrl-D", func(*repl, context.Context, string) error { return errQuit }},
+	{name: ":vars", does: "list the variables with their types and sizes", run: (*repl).vars},
+	{name: ":decls", does: "list imports, types, functions and constants as Go source", run: (*repl).decls},
+	{name: ":type", arg: "NAME", does: "describe a name, such as x, f, T, strings.Cut or x.field", run: (*repl).typeOf},
+	{name: ":undo", does: "restore the version before the last change; again: go further back", run: (*repl).undo},
+	{name: ":timeout", arg: "T", does: "let each later cell run for the time T, such as 2h (at first: 10m)", run: (*repl).setTimeout},
+	{name: ":quit", does: "leave, like Ctrl-D", run: func(*repl, context.Context, string) error { return errQuit }},
 }
 
 // command runs a command. The user can shorten its name.

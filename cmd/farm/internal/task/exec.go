@@ -51,7 +51,9 @@ func (a *actions) execCommand() *cli.Command {
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
 			o.task.Namespace, o.code = args[0], args[1]
 			o.read(c)
-			if limit := c.Duration("timeout"); limit > taskopts.DefaultTimeout || o.detach { // otherwise the command cancels the cell in time
+			limit := cmp.Or(c.Duration("timeout"), c.Lineage()[1].Duration("timeout")) // after or before the verb
+			limitsDetached := o.detach && c.IsSet("timeout")
+			if limit > taskopts.DefaultTimeout || limitsDetached { // otherwise the command cancels the cell in time
 				o.task.Timeout = min(limit, longestCell)
 			}
 			return a.runExec(c.Context, &o)

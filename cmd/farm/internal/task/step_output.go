@@ -31,7 +31,7 @@ type stepOutput struct {
 
 	typos     errgroup.Group
 	failed    []error
-	lastError string   // identifies the newest error that was shown
+	lastShown string   // identifies the newest error that was shown
 	repeated  []string // further namespaces with that error
 }
 
@@ -97,12 +97,12 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 
 // repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.
 func (s *stepOutput) repeats(ns, text string) bool {
-	if text == s.lastError {
+	if text == s.lastShown {
 		s.repeated = append(s.repeated, ns)
 		return true
 	}
 	s.showRepeated()
-	s.lastError = text
+	s.lastShown = text
 	return false
 }
 
