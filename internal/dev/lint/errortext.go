@@ -53,6 +53,7 @@ var textExceptions = map[string]string{
 	// These functions work with any wording.
 	"backup.damaged":                  "it shortens a message by the text of an error that it wraps",
 	"cmd/farm.Error":                  "it shortens a message by the text of an error that it wraps",
+	"cmd/farm/internal/task.repeats":  "it tells a repeated message once",
 	"internal/front/httpapi.warn":     "it tells a repeated message once",
 	"internal/front/remote.tellLoss":  "it tells a repeated message once",
 	"internal/base/text/advice.Split": "it shortens a message by the advice that the error holds",

@@ -225,4 +225,5 @@ func TestStepOfANotebook(t *testing.T) {
 	c.run("%%px\nd = 2")
 	c.run("%%px --messages --id st --resume {} st{0..2}\nn++")
 	c.run("%%px\n10*n + len(xs)", "[st0] 10", "[st1] 13")
+	c.run("%%px --cpus 1 --memory 300MiB\nfarm.Memory() >> 20", "[st0] 300")
 }

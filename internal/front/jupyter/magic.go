@@ -37,7 +37,7 @@ func magics() []magic {
 		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
 		{name: "%map", usage: "RESULT = FUNC LIST", does: "call a function for each element of a list, on all workers", least: 4, most: 4, run: (*run).mapList},
 		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", least: 4, most: 4, run: (*run).partial},
-		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages, --retries, --id and --resume are as for \"farm exec\"", most: 1, flags: pxFlags, run: (*run).parallel},
+		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages, --retries, --cpus, --memory, --id and --resume are as for \"farm exec\"", most: 1, flags: pxFlags, run: (*run).parallel},
 		{name: "%scatter", usage: "LIST [TARGETS]", does: "give each of these namespaces a part of a list", least: 1, most: 2, run: (*run).scatter},
 		{name: "%gather", usage: "LIST [TARGETS]", does: "join their lists into a variable of the notebook", least: 1, most: 2, run: (*run).gather},
 		{name: "%push", usage: "NAME [TARGETS]", does: "give each of these namespaces a copy of a variable", least: 1, most: 2, run: (*run).push},

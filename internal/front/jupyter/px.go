@@ -9,14 +9,16 @@ import (
 	"farm/engine/cell"
 	"farm/internal/front/assist"
 	"farm/internal/front/view"
+	"farm/internal/resources"
 	"farm/tasks"
 )
 
 // pxOptions are the flags of %%px.
 type pxOptions struct {
-	messages   bool
-	id, resume string
-	retries    int
+	messages      bool
+	id, resume    string
+	retries, cpus int
+	memory        int64
 }
 
 func pxFlags(f *flag.FlagSet, o *magicOptions) {
@@ -24,6 +26,11 @@ func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	f.StringVar(&o.px.id, "id", "", "")
 	f.StringVar(&o.px.resume, "resume", "", "")
 	f.IntVar(&o.px.retries, "retries", 0, "")
+	f.IntVar(&o.px.cpus, "cpus", 0, "")
+	f.Func("memory", "", func(text string) (err error) {
+		o.px.memory, err = resources.ParseSize(text)
+		return err
+	})
 }
 
 // parallel runs %%px. It shows the output of each namespace when that and all earlier ones have finished.
@@ -50,7 +57,8 @@ func (r *run) parallel(s step) error {
 	bar := r.out.progressBar()
 	defer bar.remove()
 	failures, ids := map[string]error{}, map[string]string{}
-	report, err := group.Step(r.work, tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries}, tasks.StepOptions{
+	task := tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries, CPUs: o.cpus, Memory: o.memory}
+	report, err := group.Step(r.work, task, tasks.StepOptions{
 		Cancel: true,
 		Resume: resumed,
 		Prepare: func(t *tasks.Task) error {
@@ -102,6 +110,12 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	}
 	if o.retries > 0 {
 		line += fmt.Sprint(" --retries ", o.retries)
+	}
+	if o.cpus > 0 {
+		line += fmt.Sprint(" --cpus ", o.cpus)
+	}
+	if o.memory > 0 {
+		line += " --memory " + resources.FormatSize(o.memory)
 	}
 	e := *describe(err)
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report.Messages.Failed)...)
