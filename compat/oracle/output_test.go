@@ -23,7 +23,7 @@ var masks = []mask{
 	{regexp.MustCompile(`\b([a-z]+\.)[0-9a-f]{8}\b`), "$1<token>"},
 	{regexp.MustCompile(`\bc-[0-9a-f]{16}\b`), "<farm>"},
 	{regexp.MustCompile(`\b(age1|AGE-SECRET-KEY-1)\w{50,}`), "$1<key>"},
-	{regexp.MustCompile(`^(\|ok  \t\S+\t)(\d+\.\d+s|\(cached\))`), "$1<duration>"},   // of go test
+	{regexp.MustCompile(`^(\|ok  \t\S+\t)(\d+\.\d+s|\(cached\))`), "$1<duration>"}, // of go test
 	{regexp.MustCompile(`,"(` + strings.Join(measured, "|") + `)":[\d.e+-]+`), ""}, // in an answer of farm that a script has saved
 }
 
