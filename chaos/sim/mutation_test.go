@@ -257,11 +257,11 @@ var mutations = []mutation{
 		`		s.joinLine(n, t)`,
 		`		n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)`}}, []string{"order", "line", "replicas"}, "1"},
 	{"the state file contains a wrong index", true, []edit{{"fsm/flush.go",
-		`	return m.generation - 1, m.pos
+		`	return m.generation - 1, m.pos, pageBytes
 }`,
-		`	p := m.pos
+		`	p = m.pos
 	p.Applied++
-	return m.generation - 1, p
+	return m.generation - 1, p, pageBytes
 }`}}, []string{"replicas", "once", "disk", "durable"}, "1"},
 	{"a changed record is not written to disk", false, []edit{{"fsm/store.go",
 		`		for _, r := range records {`,

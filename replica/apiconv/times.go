@@ -22,6 +22,10 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, t := range x.Tasks.Tasks {
 			by.moveTask(t)
 		}
+	case *api.Reply_Messages:
+		for _, t := range x.Messages.Failed {
+			by.moveTask(t)
+		}
 	case *api.Reply_Overview:
 		by.move(&x.Overview.Time, &x.Overview.Start)
 		for _, q := range x.Overview.Queues {

@@ -235,14 +235,15 @@ func TestTasksDoNotWaitForCollector(t *testing.T) {
 
 func TestSpansOfOneEntryAreBounded(t *testing.T) {
 	o, recorder := newObserved(t), tracetest.NewSpanRecorder()
+	const queue = 1000 // less than the tasks that one entry can cancel
 	o.apply(0, &scheduler.OpenJob{ID: "job"})
-	for i := range MaxQueuedSpans + 10 {
+	for i := range queue + 10 {
 		o.apply(0, &scheduler.Submit{ID: fmt.Sprint(i), Kind: scheduler.Run, Job: "job"})
 	}
 	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
-	o.observer.Tracer = &Tracer{spans: spans, queue: MaxQueuedSpans, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
+	o.observer.Tracer = &Tracer{spans: spans, queue: queue, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
 	o.apply(1, &scheduler.CancelJob{ID: "job"})
-	if len(recorder.Ended()) != MaxQueuedSpans {
+	if len(recorder.Ended()) != queue {
 		t.Errorf("%d spans", len(recorder.Ended()))
 	}
 }

@@ -44,7 +44,7 @@ func TestEntry(t *testing.T) {
 }
 
 func TestCommandsAreCompleted(t *testing.T) {
-	for head, want := range map[string][]string{":u": {":undo"}, ":t": {":type "}, ":x": nil} {
+	for head, want := range map[string][]string{":u": {":undo"}, ":t": {":timeout ", ":type "}, ":x": nil} {
 		if start, got := new(repl).complete(t.Context(), head); start != 0 || !slices.Equal(got, want) {
 			t.Errorf("%q: %d %q", head, start, got)
 		}
