@@ -178,6 +178,15 @@ func testUndo(x teller) {
 	}
 	x.fails(x.step(v, "u", `n += 10; farm.Send("u0", "Add"); farm.Send("outside", "Add")`), tasks.ErrConflict, "was undone")
 
+	infos, unnamedErr := v.Exec(x.ctx, "n = 5")
+	x.must(unnamedErr)
+	if len(infos[1].ID) != len(tasks.NewID()) {
+		x.t.Errorf("the ID %s lacks the usual form", infos[1].ID)
+	}
+	_, unnamedErr = v.Undo(x.ctx, infos[1].ID)
+	x.must(unnamedErr)
+	x.expect("n", []int{0, 0}, "u0", "u1")
+
 	x.must(x.step(v, "covered", "n++"))
 	for range scheduler.HistoryVersions { // in the end, the history has no trace of the step
 		x.exec("u1", "d++", "")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"farm/internal/work/feature"
@@ -100,9 +99,6 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	}
 	return v.c.conn.Require(ctx, feature.StepMessages)
 }
-
-// stepTaskID returns the ID of a step's task for a position in the view.
-func stepTaskID(step string, position int) string { return step + "-" + strconv.Itoa(position) }
 
 // Exec executes a cell in each namespace and waits for all. The tasks are in the order of the view,
 // failed ones included. An element is nil if its task is not known.

@@ -64,7 +64,7 @@ const (
 
 func newStep(v *View, t Task, o StepOptions) (*step, error) {
 	s := &step{c: v.c, task: t, options: o, roomTurn: make(chan struct{}, 1)}
-	s.task.ID = cmp.Or(t.ID, NewID())
+	s.task.ID = cmp.Or(t.ID, newStepID())
 	s.mayExist = t.ID != ""
 	s.drained.L = &s.mu
 	resumed := map[string]bool{}

@@ -26,7 +26,12 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 		return nil, err
 	}
 	u := &undoing{view: v, step: step, tasks: map[string]bool{}}
-	if err := u.findTasks(ctx); err != nil {
+	err = u.findTasks(ctx)
+	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) { // a history shows only the IDs of tasks
+		u = &undoing{view: v, step: whole, tasks: map[string]bool{}}
+		err = u.findTasks(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	plans := make([]*api.RestoreNamespace, len(v.names))

@@ -15,10 +15,10 @@ func (a *actions) nsUndoCommand() *cli.Command {
 		Name: "undo", Usage: "take back a step in all its namespaces", UsageText: "farm ns undo --id ID [flags] NS",
 		Description: "NS selects the same namespaces as the step. Each gets back its content from before the step and its messages. " +
 			"The command refuses if later work would be lost. Sent messages stay sent: their effects in other namespaces remain, and so do timers.",
-		Flags: cmdline.AddrFlags(&cli.StringFlag{Name: "id", Usage: "take back the step `ID`, whose tasks \"farm ns history\" shows as ID-0, ID-1 and so on"}),
+		Flags: cmdline.AddrFlags(&cli.StringFlag{Name: "id", Usage: "take back the step `ID`. If the step had no --id, name one of its tasks from \"farm ns history\""}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.String("id") == "" {
-				return cmdline.UsageErrorf("ns undo: --id is needed: \"farm ns history\" shows the tasks of a step as ID-0, ID-1 and so on")
+				return cmdline.UsageErrorf("ns undo: --id is needed: if the step had none, name one of its tasks from \"farm ns history\"")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				return a.runNsUndo(ctx, conn, args[0], c.String("id"))
