@@ -19,13 +19,9 @@ func ShiftTimes(r *api.Reply, shift int64) {
 	case *api.Reply_Task:
 		by.moveTask(x.Task)
 	case *api.Reply_Tasks:
-		for _, t := range x.Tasks.Tasks {
-			by.moveTask(t)
-		}
+		by.moveTasks(x.Tasks.Tasks)
 	case *api.Reply_Messages:
-		for _, t := range x.Messages.Failed {
-			by.moveTask(t)
-		}
+		by.moveTasks(x.Messages.Failed)
 	case *api.Reply_Overview:
 		by.move(&x.Overview.Time, &x.Overview.Start)
 		for _, q := range x.Overview.Queues {
@@ -111,4 +107,10 @@ func (by timeShift) moveWorker(w *api.WorkerInfo) {
 // deadlineText formats a deadline for the error of an expired task.
 func deadlineText(t int64) string {
 	return " (" + time.Unix(0, t).UTC().Format(time.RFC3339) + ")"
+}
+
+func (by timeShift) moveTasks(list []*api.Task) {
+	for _, t := range list {
+		by.moveTask(t)
+	}
 }
