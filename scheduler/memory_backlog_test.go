@@ -180,7 +180,7 @@ func TestRefusalHidesForeignBacklog(t *testing.T) {
 	f.fillWith(&Submit{Kind: Run, Options: &TaskOptions{Queue: "acme"}})
 	for queue, want := range map[string]bool{"acme": true, "rival": false} {
 		token := s.create(Grant{Name: queue, Role: RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
-		if detail := f.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
+		if detail := s.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
 			t.Errorf("token %s gets: %s", queue, detail)
 		}
 	}
