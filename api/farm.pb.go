@@ -2500,6 +2500,9 @@ type Submit struct {
 	Priority  int32                  `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
 	Delay     int64                  `protobuf:"varint,8,opt,name=delay,proto3" json:"delay,omitempty"`
 	Wait      bool                   `protobuf:"varint,9,opt,name=wait,proto3" json:"wait,omitempty"` // reply when the task is finished
+	// The client may never read the outcome of this call of a deployed method, so its error is a problem of the farm.
+	// Nodes ignore this field below feature level 8.
+	Detached bool `protobuf:"varint,105,opt,name=detached,proto3" json:"detached,omitempty"`
 	// Labels and handlers that the worker must have, sorted: "label:key=value", "handler:name".
 	Needs  []string `protobuf:"bytes,10,rep,name=needs,proto3" json:"needs,omitempty"`
 	Queue  string   `protobuf:"bytes,11,opt,name=queue,proto3" json:"queue,omitempty"` // empty: "default"
@@ -2630,6 +2633,13 @@ func (x *Submit) GetDelay() int64 {
 func (x *Submit) GetWait() bool {
 	if x != nil {
 		return x.Wait
+	}
+	return false
+}
+
+func (x *Submit) GetDetached() bool {
+	if x != nil {
+		return x.Detached
 	}
 	return false
 }
@@ -6597,24 +6607,26 @@ func (x *StopWorker) GetWorker() string {
 }
 
 type Task struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Job       string                 `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
-	State     string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	Attempt   uint32                 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Worker    string                 `protobuf:"bytes,6,opt,name=worker,proto3" json:"worker,omitempty"`
-	Value     []byte                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"` // JSON
-	Type      string                 `protobuf:"bytes,8,opt,name=type,proto3" json:"type,omitempty"`   // Go type of the value
-	Stdout    []byte                 `protobuf:"bytes,9,opt,name=stdout,proto3" json:"stdout,omitempty"`
-	Stderr    []byte                 `protobuf:"bytes,10,opt,name=stderr,proto3" json:"stderr,omitempty"`
-	StdoutCut bool                   `protobuf:"varint,11,opt,name=stdout_cut,json=stdoutCut,proto3" json:"stdout_cut,omitempty"` // stdout is incomplete
-	StderrCut bool                   `protobuf:"varint,12,opt,name=stderr_cut,json=stderrCut,proto3" json:"stderr_cut,omitempty"` // stderr is incomplete
-	Error     *TaskError             `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
-	Submitted int64                  `protobuf:"varint,14,opt,name=submitted,proto3" json:"submitted,omitempty"`
-	Started   int64                  `protobuf:"varint,15,opt,name=started,proto3" json:"started,omitempty"`
-	Finished  int64                  `protobuf:"varint,16,opt,name=finished,proto3" json:"finished,omitempty"`
-	Causes    []string               `protobuf:"bytes,17,rep,name=causes,proto3" json:"causes,omitempty"` // causes of the failures of earlier attempts
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace   string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Job         string                 `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
+	State       string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Attempt     uint32                 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Worker      string                 `protobuf:"bytes,6,opt,name=worker,proto3" json:"worker,omitempty"`
+	Value       []byte                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"` // JSON
+	Type        string                 `protobuf:"bytes,8,opt,name=type,proto3" json:"type,omitempty"`   // Go type of the value
+	Stdout      []byte                 `protobuf:"bytes,9,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	Stderr      []byte                 `protobuf:"bytes,10,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	StdoutCut   bool                   `protobuf:"varint,11,opt,name=stdout_cut,json=stdoutCut,proto3" json:"stdout_cut,omitempty"` // stdout is incomplete
+	StderrCut   bool                   `protobuf:"varint,12,opt,name=stderr_cut,json=stderrCut,proto3" json:"stderr_cut,omitempty"` // stderr is incomplete
+	Error       *TaskError             `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
+	Heard       bool                   `protobuf:"varint,105,opt,name=heard,proto3" json:"heard,omitempty"`                                // the task is a failed or cancelled call, and its caller may know that
+	FinalAnswer bool                   `protobuf:"varint,106,opt,name=final_answer,json=finalAnswer,proto3" json:"final_answer,omitempty"` // with heard: ChangeTasks does not retry the task
+	Submitted   int64                  `protobuf:"varint,14,opt,name=submitted,proto3" json:"submitted,omitempty"`
+	Started     int64                  `protobuf:"varint,15,opt,name=started,proto3" json:"started,omitempty"`
+	Finished    int64                  `protobuf:"varint,16,opt,name=finished,proto3" json:"finished,omitempty"`
+	Causes      []string               `protobuf:"bytes,17,rep,name=causes,proto3" json:"causes,omitempty"` // causes of the failures of earlier attempts
 	// If the task called a function for inputs: the results as JSON, in the order of the inputs; empty
 	// for failed inputs.
 	Results      [][]byte      `protobuf:"bytes,18,rep,name=results,proto3" json:"results,omitempty"`
@@ -6802,6 +6814,20 @@ func (x *Task) GetError() *TaskError {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *Task) GetHeard() bool {
+	if x != nil {
+		return x.Heard
+	}
+	return false
+}
+
+func (x *Task) GetFinalAnswer() bool {
+	if x != nil {
+		return x.FinalAnswer
+	}
+	return false
 }
 
 func (x *Task) GetSubmitted() int64 {
@@ -7991,7 +8017,7 @@ func (x *InputRange) GetCount() uint64 {
 // but not for ListTasks.
 type SearchTasks struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`       // its state can also be "retrying"
+	List    *ListTasks             `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`       // its state can also be "retrying", "unheard" or "unconfirmed"
 	Worker  string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`   // worker that runs the task, or had the last attempt of a finished one
 	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // a kind, or FailureGroup.cause with or without details in place of "#"
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
@@ -8128,18 +8154,21 @@ func (*GetOverview) Descriptor() ([]byte, []int) {
 }
 
 type Overview struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
-	Start         int64                  `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"` // beginning of the first interval of QueueActivity
-	Interval      int64                  `protobuf:"varint,3,opt,name=interval,proto3" json:"interval,omitempty"`
-	Tasks         map[string]uint64      `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of kept tasks by state
-	Queues        []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
-	Failures      []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
-	Waiting       []*WaitingGroup        `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
-	Indexing      bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
-	RetryingTasks uint64                 `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
-	Retrying      []*FailureGroup        `protobuf:"bytes,10,rep,name=retrying,proto3" json:"retrying,omitempty"`                                // their largest groups, each with one of its tasks and without a time
-	Stalling      []*Straggler           `protobuf:"bytes,1210,rep,name=stalling,proto3" json:"stalling,omitempty"`                              // the oldest straggler of each job that runs only stragglers
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Time     int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Start    int64                  `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"` // beginning of the first interval of QueueActivity
+	Interval int64                  `protobuf:"varint,3,opt,name=interval,proto3" json:"interval,omitempty"`
+	Tasks    map[string]uint64      `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of kept tasks by state
+	Queues   []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
+	Failures []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
+	// The failed tasks in the two states of SearchTasks with these names. Both are set only if there are unconfirmed ones.
+	Unheard       *FailureGroup   `protobuf:"bytes,105,opt,name=unheard,proto3" json:"unheard,omitempty"`
+	Unconfirmed   *FailureGroup   `protobuf:"bytes,106,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Waiting       []*WaitingGroup `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Indexing      bool            `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
+	RetryingTasks uint64          `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
+	Retrying      []*FailureGroup `protobuf:"bytes,10,rep,name=retrying,proto3" json:"retrying,omitempty"`                                // their largest groups, each with one of its tasks and without a time
+	Stalling      []*Straggler    `protobuf:"bytes,1210,rep,name=stalling,proto3" json:"stalling,omitempty"`                              // the oldest straggler of each job that runs only stragglers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8212,6 +8241,20 @@ func (x *Overview) GetQueues() []*QueueActivity {
 func (x *Overview) GetFailures() []*FailureGroup {
 	if x != nil {
 		return x.Failures
+	}
+	return nil
+}
+
+func (x *Overview) GetUnheard() *FailureGroup {
+	if x != nil {
+		return x.Unheard
+	}
+	return nil
+}
+
+func (x *Overview) GetUnconfirmed() *FailureGroup {
+	if x != nil {
+		return x.Unconfirmed
 	}
 	return nil
 }
@@ -16409,12 +16452,12 @@ type Token struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`             // read, run, work, worker, admin or node
+	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`             // read, call, run, work, worker, admin or node
 	Namespaces    []string               `protobuf:"bytes,4,rep,name=namespaces,proto3" json:"namespaces,omitempty"` // patterns in which '*' stands for any text; empty: none
 	Queues        []string               `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
-	Handlers      []string               `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"`
-	Once          bool                   `protobuf:"varint,7,opt,name=once,proto3" json:"once,omitempty"` // only one node can join with it
-	Used          bool                   `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"` // a node has joined with it
+	Handlers      []string               `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"` // for the role call: its methods
+	Once          bool                   `protobuf:"varint,7,opt,name=once,proto3" json:"once,omitempty"`        // only one node can join with it
+	Used          bool                   `protobuf:"varint,8,opt,name=used,proto3" json:"used,omitempty"`        // a node has joined with it
 	Created       int64                  `protobuf:"varint,9,opt,name=created,proto3" json:"created,omitempty"`
 	Expires       int64                  `protobuf:"varint,10,opt,name=expires,proto3" json:"expires,omitempty"` // 0: never
 	Expired       bool                   `protobuf:"varint,11,opt,name=expired,proto3" json:"expired,omitempty"`
@@ -17472,7 +17515,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xdd\a\n" +
+	" \x01(\tR\rchangedCommon\"\xf9\a\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17482,7 +17525,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aretries\x18\x06 \x01(\rR\aretries\x12\x1a\n" +
 	"\bpriority\x18\a \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05delay\x18\b \x01(\x03R\x05delay\x12\x12\n" +
-	"\x04wait\x18\t \x01(\bR\x04wait\x12\x14\n" +
+	"\x04wait\x18\t \x01(\bR\x04wait\x12\x1a\n" +
+	"\bdetached\x18i \x01(\bR\bdetached\x12\x14\n" +
 	"\x05needs\x18\n" +
 	" \x03(\tR\x05needs\x12\x14\n" +
 	"\x05queue\x18\v \x01(\tR\x05queue\x12\x10\n" +
@@ -17811,7 +17855,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf8\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb1\x11\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17828,7 +17872,9 @@ const file_farm_proto_rawDesc = "" +
 	"stdout_cut\x18\v \x01(\bR\tstdoutCut\x12\x1d\n" +
 	"\n" +
 	"stderr_cut\x18\f \x01(\bR\tstderrCut\x12(\n" +
-	"\x05error\x18\r \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x1c\n" +
+	"\x05error\x18\r \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x14\n" +
+	"\x05heard\x18i \x01(\bR\x05heard\x12!\n" +
+	"\ffinal_answer\x18j \x01(\bR\vfinalAnswer\x12\x1c\n" +
 	"\tsubmitted\x18\x0e \x01(\x03R\tsubmitted\x12\x18\n" +
 	"\astarted\x18\x0f \x01(\x03R\astarted\x12\x1a\n" +
 	"\bfinished\x18\x10 \x01(\x03R\bfinished\x12\x16\n" +
@@ -17980,7 +18026,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
 	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
-	"\vGetOverview\"\xf9\x03\n" +
+	"\vGetOverview\"\xe3\x04\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -17988,6 +18034,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05tasks\x18\x04 \x03(\v2\x1c.farm.v1.Overview.TasksEntryR\x05tasks\x12.\n" +
 	"\x06queues\x18\x05 \x03(\v2\x16.farm.v1.QueueActivityR\x06queues\x121\n" +
 	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
+	"\aunheard\x18i \x01(\v2\x15.farm.v1.FailureGroupR\aunheard\x127\n" +
+	"\vunconfirmed\x18j \x01(\v2\x15.farm.v1.FailureGroupR\vunconfirmed\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
 	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
 	"\x0eretrying_tasks\x18\t \x01(\x04R\rretryingTasks\x121\n" +
@@ -19240,164 +19288,166 @@ var file_farm_proto_depIdxs = []int32{
 	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	85,  // 160: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	84,  // 161: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	107, // 162: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	88,  // 163: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	139, // 164: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 165: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	203, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	148, // 167: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	93,  // 168: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	94,  // 169: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	147, // 170: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	98,  // 171: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	103, // 172: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	104, // 173: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	146, // 174: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	100, // 175: farm.v1.History.versions:type_name -> farm.v1.Version
-	70,  // 176: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	55,  // 177: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	64,  // 178: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	108, // 179: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	107, // 180: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	106, // 181: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	105, // 182: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	117, // 183: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	126, // 184: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	35,  // 185: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	179, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
-	114, // 187: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	112, // 188: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	113, // 189: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	125, // 190: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	171, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	115, // 192: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	118, // 193: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	138, // 194: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	138, // 195: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	127, // 196: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	130, // 197: farm.v1.Event.output:type_name -> farm.v1.Output
-	131, // 198: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	70,  // 199: farm.v1.Event.task:type_name -> farm.v1.Task
-	137, // 200: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	144, // 201: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	143, // 202: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	143, // 203: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	130, // 204: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	131, // 205: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	136, // 206: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	133, // 207: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	135, // 208: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 209: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 210: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	147, // 211: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	143, // 212: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	143, // 213: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	138, // 214: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	204, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 216: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	146, // 217: farm.v1.Complete.put:type_name -> farm.v1.Item
-	73,  // 218: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 219: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	165, // 220: farm.v1.Complete.access:type_name -> farm.v1.Access
-	145, // 221: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	147, // 222: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	139, // 223: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	147, // 224: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	147, // 225: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	149, // 226: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	147, // 227: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	147, // 228: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	147, // 229: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	147, // 230: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	147, // 231: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 232: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 233: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 234: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	157, // 235: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	158, // 236: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	159, // 237: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	143, // 238: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	143, // 239: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	143, // 240: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	143, // 241: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	134, // 242: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	158, // 243: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 244: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	161, // 245: farm.v1.Assign.load:type_name -> farm.v1.Load
-	162, // 246: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	147, // 247: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	160, // 248: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	138, // 249: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	148, // 250: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	147, // 251: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	146, // 252: farm.v1.Load.items:type_name -> farm.v1.Item
-	163, // 253: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	143, // 254: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	164, // 255: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	146, // 256: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	164, // 257: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	166, // 258: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 259: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	146, // 260: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	165, // 261: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 262: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	164, // 263: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	164, // 264: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	170, // 265: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 266: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 267: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	171, // 268: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	171, // 269: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 270: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	180, // 271: farm.v1.Security.token:type_name -> farm.v1.Token
-	180, // 272: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	180, // 273: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	189, // 274: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 275: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 276: farm.v1.Farm.One:input_type -> farm.v1.Call
-	128, // 277: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	194, // 278: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	132, // 279: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	140, // 280: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	142, // 281: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	150, // 282: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	152, // 283: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	154, // 284: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	119, // 285: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	154, // 286: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	121, // 287: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	123, // 288: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	172, // 289: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	173, // 290: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	175, // 291: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	174, // 292: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	177, // 293: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 294: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 295: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	129, // 296: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	195, // 297: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	156, // 298: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	141, // 299: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	142, // 300: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	151, // 301: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	153, // 302: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	155, // 303: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	120, // 304: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	155, // 305: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	122, // 306: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	124, // 307: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	117, // 308: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	176, // 309: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	176, // 310: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	176, // 311: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	178, // 312: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	294, // [294:313] is the sub-list for method output_type
-	275, // [275:294] is the sub-list for method input_type
-	275, // [275:275] is the sub-list for extension type_name
-	275, // [275:275] is the sub-list for extension extendee
-	0,   // [0:275] is the sub-list for field type_name
+	84,  // 160: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	84,  // 161: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	85,  // 162: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	84,  // 163: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	107, // 164: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	88,  // 165: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	139, // 166: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 167: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	203, // 168: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	148, // 169: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	93,  // 170: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	94,  // 171: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	147, // 172: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	98,  // 173: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	103, // 174: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	104, // 175: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	146, // 176: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	100, // 177: farm.v1.History.versions:type_name -> farm.v1.Version
+	70,  // 178: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	55,  // 179: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	64,  // 180: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	108, // 181: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	107, // 182: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	106, // 183: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	105, // 184: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	117, // 185: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	126, // 186: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	35,  // 187: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	179, // 188: farm.v1.Status.security:type_name -> farm.v1.Security
+	114, // 189: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	112, // 190: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	113, // 191: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	125, // 192: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	171, // 193: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	115, // 194: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	118, // 195: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	138, // 196: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	138, // 197: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	127, // 198: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	130, // 199: farm.v1.Event.output:type_name -> farm.v1.Output
+	131, // 200: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	70,  // 201: farm.v1.Event.task:type_name -> farm.v1.Task
+	137, // 202: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	144, // 203: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	143, // 204: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	143, // 205: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	130, // 206: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	131, // 207: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	136, // 208: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	133, // 209: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	135, // 210: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	147, // 211: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 212: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	147, // 213: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	143, // 214: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	143, // 215: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	138, // 216: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	204, // 217: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 218: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	146, // 219: farm.v1.Complete.put:type_name -> farm.v1.Item
+	73,  // 220: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 221: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	165, // 222: farm.v1.Complete.access:type_name -> farm.v1.Access
+	145, // 223: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	147, // 224: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	139, // 225: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	147, // 226: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	147, // 227: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	149, // 228: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	147, // 229: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	147, // 230: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	147, // 231: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	147, // 232: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	147, // 233: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 234: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 235: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 236: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	157, // 237: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	158, // 238: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	159, // 239: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	143, // 240: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	143, // 241: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	143, // 242: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	143, // 243: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	134, // 244: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	158, // 245: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	55,  // 246: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	161, // 247: farm.v1.Assign.load:type_name -> farm.v1.Load
+	162, // 248: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	147, // 249: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	160, // 250: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	138, // 251: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	148, // 252: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	147, // 253: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	146, // 254: farm.v1.Load.items:type_name -> farm.v1.Item
+	163, // 255: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	143, // 256: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	164, // 257: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	146, // 258: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	164, // 259: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	166, // 260: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	42,  // 261: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	146, // 262: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	165, // 263: farm.v1.Commit.access:type_name -> farm.v1.Access
+	41,  // 264: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	164, // 265: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	164, // 266: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	170, // 267: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	96,  // 268: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 269: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	171, // 270: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	171, // 271: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 272: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	180, // 273: farm.v1.Security.token:type_name -> farm.v1.Token
+	180, // 274: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	180, // 275: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	189, // 276: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 277: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 278: farm.v1.Farm.One:input_type -> farm.v1.Call
+	128, // 279: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	194, // 280: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	132, // 281: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	140, // 282: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	142, // 283: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	150, // 284: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	152, // 285: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	154, // 286: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	119, // 287: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	154, // 288: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	121, // 289: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	123, // 290: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	172, // 291: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	173, // 292: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	175, // 293: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	174, // 294: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	177, // 295: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 296: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 297: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	129, // 298: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	195, // 299: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	156, // 300: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	141, // 301: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	142, // 302: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	151, // 303: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	153, // 304: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	155, // 305: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	120, // 306: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	155, // 307: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	122, // 308: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	124, // 309: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	117, // 310: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	176, // 311: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	176, // 312: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	176, // 313: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	178, // 314: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	296, // [296:315] is the sub-list for method output_type
+	277, // [277:296] is the sub-list for method input_type
+	277, // [277:277] is the sub-list for extension type_name
+	277, // [277:277] is the sub-list for extension extendee
+	0,   // [0:277] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

@@ -31,6 +31,9 @@ var needed = map[string][]string{
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
+	"the nodes check the role call, and tell the answers to callers from other failures": {
+		"scheduler.RoleCall", "scheduler.MayCall", "scheduler.Retry.Selected", "scheduler.State.SetDetached", "scheduler.TaskRecord.Heard",
+	},
 	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},
 	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -40,6 +41,9 @@ func newAccount(ctx, lifetime context.Context, c *tasks.Client) (*account, error
 	status, err := c.PeekStatus(ctx, true)
 	if err != nil {
 		return nil, err
+	}
+	if t := status.Security.Token; t != nil && t.Role == tasks.RoleCall {
+		return nil, fmt.Errorf("%w: token %s has the role call, which cannot read the pages", tasks.ErrDenied, t.ID)
 	}
 	a := &account{client: c, rights: permissionsOf(status.Security.Token), working: make(chan struct{}, MaxBulkChanges)}
 	a.ctx, a.close = context.WithCancel(lifetime)

@@ -28,9 +28,9 @@ type bulkVerb struct {
 }
 
 var bulkVerbs = []bulkVerb{
-	{"Retry", "retried", "They run again, with all their retries.", []tasks.State{tasks.Failed, tasks.Cancelled}, (*tasks.Client).RetryAll},
+	{"Retry", "retried", "They run again, with all their retries.", []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, (*tasks.Client).RetryAll},
 	{"Cancel", "cancelled", "You can retry them later.", []tasks.State{tasks.Queued, tasks.Running}, (*tasks.Client).CancelAll},
-	{"Remove", "removed", "Their inputs and output are lost for good.", []tasks.State{tasks.Failed, tasks.Cancelled}, (*tasks.Client).DropAll},
+	{"Remove", "removed", "Their inputs and output are lost for good.", []tasks.State{tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}, (*tasks.Client).DropAll},
 }
 
 func (b bulkVerb) name() string { return strings.ToLower(b.Label) }
@@ -61,6 +61,9 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	if r.filter, err = r.Form.parse(now); err != nil {
 		return r, err
 	}
+	if r.filter.State == tasks.Failed { // a retry would contradict an answer, and a removal would let its ID run again
+		r.filter.State = tasks.Unheard
+	}
 	for _, r.Verb = range bulkVerbs {
 		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
 			return r, nil
@@ -82,7 +85,9 @@ func (r *bulkRequest) freeze(now time.Time) {
 
 func (r *bulkRequest) at(page string) string { return address(r.Form.At(page), "verb", r.Verb.name()) }
 
-func (r *bulkRequest) command() string { return command("task "+r.Verb.name(), r.Form.flags()...) }
+func (r *bulkRequest) command() string {
+	return command("task "+r.Verb.name(), r.Form.With("state", r.filter.State).flags()...)
+}
 
 type confirmData struct {
 	bulkRequest

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"farm/tasks"
 )
@@ -49,4 +50,14 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 		_, _, err = startChange(t.Context(), v)
 		check(t, err)
 	})
+}
+
+func TestChangesOfFailedTasksSpareAnswers(t *testing.T) {
+	for _, verb := range []string{"retry", "remove"} {
+		v := &visit{&login{account: emptyAccount(t)}, url.Values{"verb": {verb}, "state": {"failed"}, "queue": {"mail"}}}
+		r, err := v.bulkRequest(time.Now())
+		if want := "farm task " + verb + " --queue mail --state unheard"; err != nil || r.command() != want {
+			t.Errorf("got %q and %v, want %q", r.command(), err, want)
+		}
+	}
 }

@@ -12,7 +12,7 @@ import (
 	"farm/tasks"
 )
 
-var taskStates = []tasks.State{tasks.Queued, tasks.Running, tasks.Retrying, tasks.Succeeded, tasks.Failed, tasks.Cancelled}
+var taskStates = []tasks.State{tasks.Queued, tasks.Running, tasks.Retrying, tasks.Succeeded, tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}
 
 // filterField is an input of the filter. Name is also the flag of "farm task list".
 type filterField struct{ Name, Label, Example, Value string }

@@ -97,16 +97,18 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 
 // permitted lists the calls and methods by the roles that may use them.
 var permitted = map[string]string{
-	"read run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
-	"read run work admin": `Farm/Watch ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
+	"read call run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
+	"read call run work admin":             "Farm/Watch wait get_task",
+	"call run admin":                       "submit",
+	"read run work admin": `ServerReflection/ServerReflectionInfo list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
 		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments list_messages`,
 	// The role work applies to no pattern of namespaces here.
 	"read run admin": "get_deployment",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
-	"read run work worker admin": "Parts/Get",
-	"run work worker admin":      "Parts/Offer Parts/Put",
-	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job retry_task drop_task
+	"read call run work worker admin": "Parts/Get",
+	"call run work worker admin":      "Parts/Offer Parts/Put",
+	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job retry_task drop_task
 		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment`,
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
@@ -130,7 +132,7 @@ func TestEachRoleWithEachCall(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)
 		follower := (c.leader() + 1) % 3
-		for _, role := range []string{"none", "read", "run", "work", "worker", "node", "admin"} {
+		for _, role := range []string{"none", "read", "call", "run", "work", "worker", "node", "admin"} {
 			var token *credential.Token
 			if role != "none" {
 				options := tasks.TokenOptions{Role: tasks.Role(role)}

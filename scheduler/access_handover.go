@@ -140,7 +140,7 @@ func (a *accessControl) handOverAllowed(c *HandOverToken, at moment) Result {
 		return refuse(Conflict, "token %s cannot revoke itself: use another token with the role admin", c.From)
 	case heir.Expired(at.now):
 		return refuse(Conflict, "token %s has expired", c.To)
-	case heir.May(MayRun).Code != OK:
+	case heir.May(MayRun|MayCall).Code != OK:
 		return refuse(Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, c.To, heir.Role)
 	}
 	return Result{Code: OK}
@@ -163,7 +163,7 @@ func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 		if x.By != from {
 			continue
 		}
-		if r := s.couldSubmit(heir, Run, x.Task.Namespace, x.Task.Options); r.Code != OK {
+		if r := firstRefusal(heir.May(MayRun), s.couldSubmit(heir, Run, x.Task.Namespace, x.Task.Options)); r.Code != OK {
 			return lacks("schedule", x.Name, r)
 		}
 	}
@@ -171,7 +171,7 @@ func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 		if s.access.tokens.ownerOf(j.By) != from {
 			continue
 		}
-		if r := heir.coversFold(j.Fold); r.Code != OK {
+		if r := firstRefusal(heir.May(MayRun), heir.coversFold(j.Fold)); r.Code != OK {
 			return lacks("job", j.ID, r)
 		}
 	}
@@ -180,7 +180,7 @@ func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 		if t == nil || s.access.tokens.ownerOf(t.By) != from {
 			continue
 		}
-		if r := s.couldSubmit(heir, t.Kind, t.Namespace, t.Options); r.Code != OK {
+		if r := firstRefusal(heir.couldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options)); r.Code != OK {
 			return lacks("task", t.ID, r)
 		}
 	}

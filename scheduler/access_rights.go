@@ -86,6 +86,9 @@ func (s *State) permitsWork(token string, c Command) Result {
 
 // permits checks the role, the allowances and the patterns of a token against a command.
 func (s *State) permits(t *Token, c Command) Result {
+	if call, ok := c.(*Submit); ok && t.Role == RoleCall {
+		return s.permitsCall(t, call)
+	}
 	right := rightFor(c)
 	if right == 0 {
 		return refuse(Denied, "only nodes can request this command")

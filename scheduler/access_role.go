@@ -19,6 +19,8 @@ const (
 	RoleNode  Role = "node"
 	// RoleWorker needs the level WorkerMachines.
 	RoleWorker Role = "worker"
+	// RoleCall needs the level finalAnswers. See access_caller.go.
+	RoleCall Role = "call"
 )
 
 // Right is the permission for one kind of request. Rights can be combined with '|'.
@@ -33,6 +35,7 @@ const (
 	MayJoin            // add a node
 	MayManage          // manage tokens and nodes, and read the audit log
 	MayCompute         // run cells as a worker machine
+	MayCall            // call deployed methods and read these calls; MayRun and MayRead include that
 )
 
 func (r Role) rights() Right {
@@ -49,6 +52,8 @@ func (r Role) rights() Right {
 		return MayJoin
 	case RoleWorker:
 		return MayCompute
+	case RoleCall:
+		return MayCall
 	}
 	return 0
 }
@@ -70,9 +75,9 @@ func (t *Token) May(rights Right) Result {
 	return Result{Code: OK}
 }
 
-// Unrestricted reports whether the patterns match all names.
+// Unrestricted reports whether the patterns match all names. The role call is always restricted to its own tasks.
 func (g *Grant) Unrestricted() bool {
-	return matchesAll(g.Namespaces) && matchesAll(g.Queues) && matchesAll(g.Handlers)
+	return g.Role != RoleCall && matchesAll(g.Namespaces) && matchesAll(g.Queues) && matchesAll(g.Handlers)
 }
 
 func matchesAll(patterns []string) bool { return slices.Contains(patterns, "*") }
@@ -203,6 +208,8 @@ func (t *Token) Sees(x Scope) bool {
 	switch {
 	case x.By == t.ID:
 		return true
+	case t.Role == RoleCall:
+		return t.inheritsCall(x)
 	case !x.PrivateCell():
 		return t.coversNames(x).Code == OK
 	case t.inherits(x.By):

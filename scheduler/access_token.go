@@ -45,7 +45,7 @@ type Grant struct {
 	Key  Fingerprint
 	Role Role
 	// The token applies to the names that match one of these patterns. In a pattern, '*' stands
-	// for any text.
+	// for any text. With RoleCall, Handlers has the patterns of methods.
 	Namespaces, Queues, Handlers []string
 	Once                         bool // only one node can join with it
 	// Allow has the sorted names of the kinds of work that the token may start although they need an
@@ -225,6 +225,9 @@ func (a *accessControl) createToken(c *CreateToken, outdated []*Token, at moment
 	if c.Role == RoleWorker && at.level < WorkerMachines { // older nodes do not know the role, and answer Invalid too
 		return refuse(Invalid, "the role worker needs feature level %d, but the farm has level %d: upgrade all nodes", WorkerMachines, at.level)
 	}
+	if c.Role == RoleCall && at.level < finalAnswers {
+		return refuse(Invalid, "the role call needs feature level %d, but the farm has level %d: upgrade all nodes", finalAnswers, at.level)
+	}
 	if len(c.Allow) > 0 && at.level < StatedKinds {
 		return refuse(Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", StatedKinds, at.level)
 	}
@@ -283,6 +286,9 @@ func (g *Grant) describe() string {
 	role := string(g.Role)
 	for _, name := range g.Allow {
 		role += ", allows " + kinds.Name(name).Plural()
+	}
+	if g.Role == RoleCall {
+		return fmt.Sprintf("role call, namespaces %v, queues %v, methods %v", g.Namespaces, g.Queues, g.Handlers)
 	}
 	if g.Role == RoleNode || g.Unrestricted() {
 		return "role " + role

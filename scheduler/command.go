@@ -100,7 +100,8 @@ const (
 	cmdDeploy           = 172
 	cmdRemoveDeployment = 173
 	cmdRemoving         = 174 // nothing, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89, 130 or 167
-	cmdNewest           = cmdRemoving
+	cmdRetrySelected    = 175 // Retry with Selected
+	cmdNewest           = cmdRetrySelected
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -710,8 +711,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &FoundCluster{Cluster: r.String()}
 	case cmdSetQueue:
 		return readSetQueue(r)
-	case cmdRetry:
-		return &Retry{ID: r.String(), Request: r.String()}
+	case cmdRetry, cmdRetrySelected:
+		return &Retry{ID: r.String(), Request: r.String(), Selected: t == cmdRetrySelected}
 	case cmdDiscard:
 		return &RemoveTask{ID: r.String()}
 	case cmdPurgeTask:

@@ -272,6 +272,11 @@ const (
 	portions = 8
 	// boundedAdvance is the level from which the attempts that a worker gets in advance have a limit in bytes. See worker_ahead.go.
 	boundedAdvance = 8
+	// finalAnswers is the level from which tokens can have the role call, and from which a call records how its caller hears of
+	// a failure. See access_caller.go and task_answer.go.
+	finalAnswers = 8
+	// committedEffects is the level from which code that can act outside farm is not assigned in advance. See worker_ahead.go.
+	committedEffects = 8
 	// ownBacklogs is the level from which a full account of memory stops only the work that adds to a backlog. See memory_backlog.go.
 	ownBacklogs = 8
 	// waitingSchedules is the level from which a schedule waits for room instead of skipping a run. See schedule.go.

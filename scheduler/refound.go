@@ -150,7 +150,7 @@ func (a *accessControl) refound(c *Refounding, at moment) Result {
 	// The new token comes first, because the earlier ones can fill MaxTokens.
 	r := a.createFirstToken(c.Admin, at)
 	for _, t := range earlier {
-		if t.May(MayRun).Code == OK { // other tokens own no work
+		if t.May(MayRun|MayCall).Code == OK { // other tokens own no work
 			a.retire(*t)
 		}
 	}

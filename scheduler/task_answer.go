@@ -9,6 +9,59 @@ import (
 // An error that a deployed method returns to a client is the answer to that client. The task fails, but nobody has to repair
 // anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask, of a schedule's task
 // or of a call with a later start, so these errors are ordinary failures.
+//
+// Three questions about a failed call have different answers:
+//
+//   - Must an operator look at it? Yes, unless it is Answered. A panic is a bug, and a detached caller may never look.
+//   - May its caller know of the failure? Then the caller may have acted on that, so farm advises no retry. See Heard.
+//   - May a selection of tasks retry it? See answerIsFinal.
+
+// callerTraits is the set of the facts about the client of a deployed method. The call stores them, because it outlasts its token.
+type callerTraits uint8
+
+const (
+	callerDetached  callerTraits = 1 << iota // the client does not wait for the outcome
+	callerOnlyCalls                          // its token has the role call
+)
+
+// callerIs reports whether the client of a task has a trait.
+func (t *TaskRecord) callerIs(trait callerTraits) bool {
+	return t.Options != nil && t.Options.caller&trait != 0
+}
+
+// SetDetached notes in the call of a method that its client does not wait. It does nothing for other submissions, or
+// if older nodes could not read the note.
+func (s *State) SetDetached(c *Submit) {
+	if s.Level >= finalAnswers && c.callsMethod() {
+		c.Options.caller |= callerDetached
+	}
+}
+
+// noteCaller marks a new call if its token has the role call.
+func (s *State) noteCaller(t *TaskRecord) {
+	if !t.callsMethod() {
+		return
+	}
+	if token := s.Token(t.By); token != nil && token.Role == RoleCall {
+		t.Options.caller |= callerOnlyCalls
+	}
+}
+
+// answerIsFinal reports whether only a Retry that names a failed or cancelled task may repeat it. The cause makes no
+// difference: after a panic or a timeout, too, the caller has been told that the call had no effect.
+func (t *TaskRecord) answerIsFinal() bool { return t.callerIs(callerOnlyCalls) }
+
+// Heard reports whether a task is a failed or cancelled call whose caller may know that, and whether that answer is final.
+func (t *TaskRecord) Heard() (heard, final bool) {
+	if t.State != Failed && t.State != Cancelled {
+		return false, false
+	}
+	final = t.answerIsFinal()
+	return final || t.hasListener(), final
+}
+
+// hasListener reports whether a client has called a deployed method that could start at once.
+func (t *TaskRecord) hasListener() bool { return t.isDeployedRequest() && !t.Options.startsLate }
 
 // noteLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries overwrite NotBefore, so that
 // cannot tell it later.
@@ -24,9 +77,9 @@ func (t *TaskRecord) isDeployedRequest() bool {
 	return isDeployed && t.Parent == "" && !isScheduledID(t.ID)
 }
 
-// Answered reports whether the newest failure of a task is an answer.
+// Answered reports whether the newest failure of a task is an answer for which its caller has waited.
 func (t *TaskRecord) Answered() bool {
-	if len(t.Causes) == 0 {
+	if len(t.Causes) == 0 || t.callerIs(callerDetached) {
 		return false
 	}
 	_, cause, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
@@ -35,7 +88,7 @@ func (t *TaskRecord) Answered() bool {
 
 // isAnswer reports whether a cause of an attempt of the task is an answer.
 func (t *TaskRecord) isAnswer(cause string) bool {
-	return t.isDeployedRequest() && !t.Options.startsLate && strings.HasPrefix(cause, kinds.ReturnedError+": ")
+	return t.hasListener() && strings.HasPrefix(cause, kinds.ReturnedError+": ")
 }
 
 // isScheduledID reports whether an ID has the form of a result of TickID or RunID.

@@ -130,6 +130,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	}
 	s.setTimes(t)
 	s.noteLateStart(t)
+	s.noteCaller(t)
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}

@@ -48,6 +48,7 @@ type TaskOptions struct {
 	singledOut     bool            // the task runs alone until it loses a worker again, see settleLoss
 	released       bool            // the task no longer holds Attached
 	outsiders      outsiders       // see access_outsiders.go
+	caller         callerTraits    // see task_answer.go
 	standing       standing        // see transaction_held.go
 	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
 	startsLate     bool            // the task has had a delay or a start time, see isTimer and task_answer.go
@@ -83,6 +84,7 @@ const (
 	optLossLimit   = 130
 	optSingledOut  = 131
 	optFingerprint = 180
+	optCaller      = 185
 	optConfined    = 195
 	optOwnMessage  = 196
 	optStartsLate  = 197
@@ -176,6 +178,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Fingerprint != nil {
 		w.put(optFingerprint, o.Fingerprint.append(w.room[:0]))
 	}
+	if o.caller != 0 {
+		w.put(optCaller, append(w.room[:0], byte(o.caller)))
+	}
 	if o.outsiders != 0 {
 		w.put(optOutsiders, append(w.room[:0], byte(o.outsiders)))
 	}
@@ -239,6 +244,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 			return wire.ErrCorrupt
 		}
 		o.Fingerprint.Terms = readReuseTerms(r)
+	case optCaller:
+		o.caller = callerTraits(r.Byte())
 	case optOutsiders:
 		o.outsiders = outsiders(r.Byte())
 	case optConfined:
@@ -379,6 +386,7 @@ func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
 		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
 	c.outsiders, c.confined = o.outsiders, o.confined
+	c.caller = o.caller
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -14,6 +14,8 @@ import "farm/internal/wire"
 type Retry struct {
 	ID      string
 	Request string // ID of the client's request; repeating the last request of a task changes nothing
+	// Selected means that a filter has chosen the task, so that a final answer stays. It needs the level finalAnswers.
+	Selected bool
 }
 
 // RemoveTask removes a failed or cancelled task, or one with output files.
@@ -29,7 +31,11 @@ func (c *PurgeTask) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Retry) AppendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendString(append(b, cmdRetry), c.ID), c.Request)
+	kind := byte(cmdRetry)
+	if c.Selected {
+		kind = cmdRetrySelected
+	}
+	return wire.AppendString(wire.AppendString(append(b, kind), c.ID), c.Request)
 }
 
 // AppendTo implements Command.
@@ -56,6 +62,8 @@ func (s *State) retry(c *Retry) Result {
 		return Result{Code: Duplicate, Order: t.Order}
 	case t.State == Succeeded:
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
+	case c.Selected && t.answerIsFinal():
+		return refuse(Conflict, "the answer to the caller of task %s is final, so no selection of tasks repeats the call", c.ID)
 	}
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r

@@ -1,6 +1,10 @@
 package scheduler
 
-import "farm/internal/work/kinds"
+import (
+	"slices"
+
+	"farm/internal/work/kinds"
+)
 
 // The load of a worker is the number of its private tasks and of namespaces with running tasks.
 // Each takes a slot. If attempts are short, a worker also gets tasks in advance, so that it
@@ -59,5 +63,21 @@ func (s *State) isExcessAdvance(w *Worker) bool {
 
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.
 func (s *State) mayGetInAdvance(w *Worker, t *TaskRecord) bool {
+	// The task would begin on the changes of the earlier one. If those never commit, farm can undo only what is inside it.
+	if s.Level >= committedEffects && t.canActOutside(w) {
+		return false
+	}
 	return !s.isLaden(w) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
+}
+
+// canActOutside reports whether an attempt on the worker could reach the network, or change files that outlast it.
+func (t *TaskRecord) canActOutside(w *Worker) bool {
+	if t.Options.workKind().Name == kinds.Cell { // cells are isolated on each worker
+		return false
+	}
+	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
+	return lacksSandbox || slices.ContainsFunc(t.Needs(), func(need string) bool {
+		g, isGrant := kinds.GrantOf(need)
+		return isGrant && g.Access != kinds.Read
+	})
 }

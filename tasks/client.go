@@ -187,6 +187,7 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 	if err != nil {
 		return nil, nil, err
 	}
+	noteDetached(ctx, msg)
 	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
 		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, err)
@@ -216,6 +217,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 		if err != nil {
 			return nil, fmt.Errorf("task %d: %w", i, err)
 		}
+		noteDetached(ctx, msg)
 		calls[i] = conn.SubmitCall(ctx, msg)
 	}
 	out := make([]*Submitted, len(list))

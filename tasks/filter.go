@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 )
@@ -51,6 +52,15 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
+	if f.State == Unheard { // older leaders do not know this state, but without deployments it has all failed tasks
+		hasCalls, err := c.conn.Has(ctx, feature.Deployments)
+		if err != nil {
+			return nil, err
+		}
+		if !hasCalls {
+			q.State = string(Failed)
+		}
+	}
 	if f.Handler != "" {
 		q.Needs = append(q.Needs, kinds.HandlerPrefix+f.Handler)
 	}
@@ -59,5 +69,8 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 
 // needsIndex reports whether the filter has conditions that only a search supports.
 func (f *Filter) needsIndex() bool {
+	if f.State.isPartOfFailed() {
+		return true
+	}
 	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
 }

@@ -366,6 +366,9 @@ type Info struct {
 	// command. The results that the job has reused can then be out of date. It is usually empty.
 	ChangedFile string
 
+	// Heard reports that the task is a failed or cancelled call of a deployed method, and that its caller may know
+	// that. A retry would then do what the caller takes for refused.
+	Heard bool
 	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the unique key.
 	Duplicate bool
 	// DuplicateSubtasks has the submissions of this task that created no task because of their unique key. It maps the
@@ -427,6 +430,7 @@ func newInfo(t *api.Task) *Info {
 	}
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
+	i.Heard = t.GetHeard()
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()

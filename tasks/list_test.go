@@ -101,7 +101,10 @@ func TestListWhileIndexing(t *testing.T) {
 }
 
 func TestDependenciesFirst(t *testing.T) {
-	got := dependenciesFirst([]parkedTask{{"c", 1, 1, []string{"b"}}, {"b", 1, 2, []string{"a", "gone"}}, {"late", 2, 0, nil}, {"a", 1, 3, nil}})
+	got := dependenciesFirst([]parkedTask{
+		{id: "c", finished: 1, order: 1, after: []string{"b"}}, {id: "b", finished: 1, order: 2, after: []string{"a", "gone"}},
+		{id: "late", finished: 2}, {id: "a", finished: 1, order: 3},
+	})
 	if want := []string{"a", "late", "b", "c"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}

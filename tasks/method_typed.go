@@ -91,7 +91,8 @@ func (m MethodCall[Out]) With(options Task) MethodCall[Out] {
 // suits [View.Run] and [CallEach]. If an argument cannot travel, the call that gets the task returns ErrInvalid.
 func (m MethodCall[Out]) Task() Task { return m.task }
 
-// Submit submits the call, like [Client.Submit]. The function [Result] returns its result.
+// Submit submits the call, like [Client.Submit]. The function [Result] returns its result. The call counts as detached,
+// so an error of its method is a problem in the status of the farm. See [Unconfirmed].
 func (m MethodCall[Out]) Submit(ctx context.Context, c *Client) (*Submitted, error) {
 	return c.Submit(ctx, m.task)
 }

@@ -41,22 +41,23 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 }
 
 // RetryAll retries all failed tasks that match the filter or, if its State is Cancelled, all
-// cancelled ones. It ignores Filter.Limit.
+// cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall. The State Unheard
+// also leaves out the calls of other tokens, whose callers may have acted on the failure.
 //
-//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail"}) { … }
+//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", State: tasks.Unheard}) { … }
 //
 // It yields the ID of each task, with an error if farm refused that task. An element without an ID
 // is another error, and the last element. After an error or a break, call RetryAll again for the
 // rest.
 func (c *Client) RetryAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
-	return c.changeParked(ctx, "retry", f)
+	return c.RetryAllCounting(ctx, f, &RetriedAnswers{})
 }
 
-// DropAll removes all tasks that RetryAll would retry or, if the filter's State is Succeeded, the succeeded
+// DropAll removes the failed or cancelled tasks that match the filter or, if the filter's State is Succeeded, the succeeded
 // ones that have kept files. It yields the same elements as RetryAll.
 func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	if f.State != Succeeded {
-		return c.changeParked(ctx, "drop", f)
+		return c.dropParked(ctx, f)
 	}
 	f.Limit = 0
 	return func(yield func(string, error) bool) {
@@ -119,15 +120,15 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, err er
 	return ids, nil
 }
 
-// changeParked changes all parked tasks that match a filter.
-func (c *Client) changeParked(ctx context.Context, change string, f Filter) iter.Seq2[string, error] {
+// dropParked removes all parked tasks that match a filter.
+func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		ids, err := c.parked(ctx, f)
+		list, err := c.parked(ctx, f)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		c.changeTasks(ctx, change, ids, yield)
+		c.changeTasks(ctx, "drop", dependenciesFirst(list), yield)
 	}
 }
 
@@ -202,28 +203,28 @@ func (c *Client) changeEach(ctx context.Context, q *api.ChangeTasks) (refused []
 	return refused, nil
 }
 
-// parkedTask has the properties of a parked task that decide the order of changes.
+// parkedTask has the properties of a parked task that decide whether and when it is changed.
 type parkedTask struct {
-	id       string
-	finished int64
-	order    uint64
-	after    []string
+	id           string
+	finished     int64
+	order        uint64
+	after        []string
+	heard, final bool // see RetriedAnswers
 }
 
-// parked returns the IDs of the parked tasks that match a filter. See dependenciesFirst for their
-// order.
-func (c *Client) parked(ctx context.Context, f Filter) ([]string, error) {
+// parked returns the parked tasks that match a filter, the oldest first.
+func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
 	f.State, f.Limit = cmp.Or(f.State, Failed), 0
-	if f.State != Failed && f.State != Cancelled {
+	if f.State != Failed && f.State != Cancelled && !f.State.isPartOfFailed() {
 		return nil, fmt.Errorf("%w: only failed and cancelled tasks are parked, not %s ones", ErrInvalid, f.State)
 	}
 	var list []parkedTask
 	err := c.list(ctx, f, true, func(t *api.Task) bool {
-		list = append(list, parkedTask{t.GetId(), t.GetFinished(), t.GetOrder(), t.GetAfter()})
+		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(), heard: t.GetHeard(), final: t.GetFinalAnswer()})
 		return true
 	})
 	slices.Reverse(list)
-	return dependenciesFirst(list), err
+	return list, err
 }
 
 // dependenciesFirst returns the IDs of the tasks without dependencies, and then the others, both in

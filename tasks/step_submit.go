@@ -56,6 +56,9 @@ func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn fu
 	if err != nil {
 		return nil, err
 	}
+	if s.options.Detach {
+		noteDetached(ctx, msg)
+	}
 	size := int64(proto.Size(msg) + waitingOverhead)
 	mayWait := !s.options.Detach && (hasReader || len(t.Shared) == 0) // each submission opens the shared files
 	if mayWait && s.takeRoom(ctx, size) {

@@ -27,6 +27,9 @@ const (
 	RoleNode  Role = "node"  // add a node, which then has all data and all rights
 	// RoleWorker can only run "farm worker". Its patterns select the tasks that these workers get.
 	RoleWorker Role = "worker"
+	// RoleCall can only call deployed methods, and read its own calls. Its Handlers are patterns of methods, such as
+	// "Account.Pay". Empty Namespaces or Handlers mean all, and empty Queues mean DefaultQueue. It needs feature level 8.
+	RoleCall Role = "call"
 )
 
 // Lifetimes of tokens.
@@ -45,6 +48,7 @@ type TokenOptions struct {
 	// token applies to all namespaces and handlers, and otherwise only to the listed ones. A token
 	// without namespaces cannot run cells. With RoleWork, Namespaces are the ones that handlers can use
 	// in Attempt.Tx (from feature level 6): empty Namespaces mean none, and empty Handlers mean all.
+	// With RoleCall, Handlers are the methods that the token may call.
 	Namespaces, Handlers []string
 	Queues               []string // patterns of queues. Empty: all
 	Once                 bool     // for RoleNode: only one node can join
@@ -58,7 +62,7 @@ type TokenInfo struct {
 	ID                           string // public ID, such as "alice.3f9a12c4"
 	Name                         string
 	Role                         Role
-	Namespaces, Queues, Handlers []string // patterns; empty: none
+	Namespaces, Queues, Handlers []string // patterns; empty: none. With RoleCall, Handlers has the methods
 	Once                         bool     // only one node can join with it
 	Used                         bool     // a node has joined with it
 	Created                      time.Time
@@ -81,6 +85,9 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 	if role == RoleNode {
 		all, lifetime = nil, DefaultJoinLifetime
 	}
+	if role == RoleCall {
+		o.fillForCaller()
+	}
 	if len(o.Queues) == 0 {
 		o.Queues = all
 	}
@@ -93,6 +100,19 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 	return &api.CreateToken{Key: key[:], Lifetime: int64(max(cmp.Or(o.Lifetime, lifetime), 0)),
 		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once,
 			Allow: slices.Compact(slices.Sorted(slices.Values(o.Allow)))}}
+}
+
+// fillForCaller sets the default patterns of RoleCall.
+func (o *TokenOptions) fillForCaller() {
+	if len(o.Queues) == 0 { // in another queue, its calls would escape a pause or a limit
+		o.Queues = []string{DefaultQueue}
+	}
+	if len(o.Namespaces) == 0 {
+		o.Namespaces = []string{"*"}
+	}
+	if len(o.Handlers) == 0 {
+		o.Handlers = []string{"*"}
+	}
 }
 
 // CreateToken creates a token and returns its text, for Options.Token. The farm never receives the

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +36,7 @@ type tillShop struct {
 	dir    string
 	nodes  *localfarm.Cluster
 	client *tasks.Client
+	token  string // for HTTP; empty: that of the administrator
 }
 
 func (s tillShop) must(err error) {
@@ -101,6 +104,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		run  func(tillShop)
 	}{
 		{"answers", tillShop.answers}, // first, while the farm has no problem
+		{"final answers", tillShop.finalAnswers}, {"role call", tillShop.roleCall},
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
 		{"other version", tillShop.otherVersion},
@@ -122,7 +126,7 @@ func (s tillShop) answers() {
 	s.equal("text", answer.Message, strings.Repeat("1:2: no such file\n", 300))
 	s.wantBalance("till-e", 0)
 	s.wantBalance("till-f", 0)
-	s.wantFailures(0)
+	s.wantFailures(0, 0)
 
 	s.submit("till-e", "Jam").has(s.T, 1, "panic: jammed")
 	message, err := tillForward("till-e", "till-f").Call(ctx, s.client)
@@ -130,28 +134,23 @@ func (s tillShop) answers() {
 	if _, err := s.client.Wait(ctx, message); err == nil {
 		s.Error("the message has succeeded")
 	}
-	s.wantFailures(2)
+	s.wantFailures(1, 1)
 }
 
 // wantFailures checks the number of failed tasks that the farm takes for problems.
-func (s tillShop) wantFailures(want int) {
+func (s tillShop) wantFailures(unheard, unconfirmed int) {
 	s.Helper()
 	status, err := s.client.Status(s.Context())
 	s.must(err)
-	var problems []string
+	counts := map[string]int{}
 	for _, p := range status.Problems {
-		if p.Subject == "tasks" {
-			problems = append(problems, p.Message)
-		}
+		counts[p.Subject], _ = strconv.Atoi(strings.Fields(p.Message)[0])
 	}
-	wanted := ""
-	if want > 0 {
-		wanted = fmt.Sprint(want, " tasks have failed")
-	}
-	s.equal("problems", strings.Join(problems, "; "), wanted)
+	s.equal("unheard tasks in the status", counts["tasks"], unheard)
+	s.equal("unconfirmed tasks in the status", counts["calls"], unconfirmed)
 	queue, err := s.client.Queue(s.Context(), tasks.DefaultQueue)
 	s.must(err)
-	s.equal("parked tasks", queue.Parked, want)
+	s.equal("parked tasks", queue.Parked, unheard+unconfirmed)
 }
 
 func (s tillShop) command() {
@@ -291,7 +290,7 @@ func (s tillShop) post(path, key, body string, status int, part string) {
 	s.Helper()
 	r, err := http.NewRequestWithContext(s.Context(), http.MethodPost, "http://"+s.nodes.HTTPAddrs()[0]+"/v1/"+path, strings.NewReader(body))
 	s.must(err)
-	r.Header.Set("Authorization", "Bearer "+s.nodes.Token())
+	r.Header.Set("Authorization", "Bearer "+cmp.Or(s.token, s.nodes.Token()))
 	if key != "" {
 		r.Header.Set("Idempotency-Key", key)
 	}

@@ -27,7 +27,7 @@ paths:
       operationId: listTasks
       summary: List tasks
       parameters:
-        - {name: state, in: query, schema: {type: string, enum: [queued, running, succeeded, failed, cancelled]}}
+        - {name: state, in: query, schema: {type: string, enum: [queued, running, succeeded, failed, cancelled, unheard, unconfirmed]}}
         - {name: queue, in: query, schema: {type: string}}
         - {name: key, in: query, schema: {type: string}}
         - {name: namespace, in: query, schema: {type: string}}

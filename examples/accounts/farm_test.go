@@ -91,12 +91,17 @@ func (s *site) startNodes(binary string) {
 	}
 }
 
-// createTokens runs the commands of the guide, which write deploy.token and web.token.
+// createTokens runs the commands of the guide and the README that write deploy.token and web.token.
 func (s *site) createTokens() {
 	s.must(os.WriteFile(s.path("admin.token"), []byte(s.nodes.Token()), 0o600))
 	guide, err := os.ReadFile("../../docs/deploy.md")
 	s.must(err)
-	lines := regexp.MustCompile(`(?m)^farm token create .*`).FindAllString(string(guide), -1)
+	readme, err := os.ReadFile("README.md")
+	s.must(err)
+	lines := []string{
+		string(regexp.MustCompile(`farm token create .*>deploy.token`).Find(guide)),
+		string(regexp.MustCompile(`farm token create .*>web.token`).Find(readme)),
+	}
 	for _, line := range append(lines, "farm token create --worker --expires never >worker.token") {
 		if out, err := s.command("admin", "sh", "-c", "umask 077; ./"+line).CombinedOutput(); err != nil {
 			s.t.Fatalf("%s: %v\n%s", line, err, out)

@@ -137,10 +137,11 @@ func (p *production) checkRefusedRollback() {
 	p.checkRefused("Account.Bills[].Paid", "deploy", "deployment", "rollback", "--to", "1", "acct-*")
 }
 
-// checkTokenOfFront checks that the front could neither replace the code nor reach another namespace.
+// checkTokenOfFront checks that the front can only call its own methods.
 func (p *production) checkTokenOfFront() {
-	p.checkRefused("--allow", "web", "deploy", "--ns", "acct-*", p.source)
-	p.checkRefused("payroll", "web", "set", "payroll", "Money", "1")
+	p.checkRefused("role call", "web", "deploy", "--ns", "acct-*", p.source)
+	p.checkRefused("role call", "web", "set", "acct-1", "Money", "1")
+	p.checkRefused("Account.EndMonth", "web", "submit", "--ns", "acct-1", "--call", "Account.EndMonth")
 }
 
 func (p *production) checkRefused(reason, token string, args ...string) {

@@ -22,6 +22,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
+	v.Heard, v.FinalAnswer = t.Heard()
 	v.Cpu, v.PeakMemory = usageFigures(t.Usage)
 	var o api.Outcome
 	if err := bulk.Unmarshal(t.Outcome, &o); err != nil {

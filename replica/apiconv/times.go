@@ -30,6 +30,11 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, g := range slices.Concat(x.Overview.Failures, x.Overview.Retrying) {
 			by.move(&g.Newest)
 		}
+		for _, g := range []*api.FailureGroup{x.Overview.Unheard, x.Overview.Unconfirmed} {
+			if g != nil {
+				by.move(&g.Newest)
+			}
+		}
 		for _, g := range x.Overview.Waiting {
 			by.move(&g.Oldest)
 		}

@@ -24,6 +24,7 @@ type filter struct {
 	namespaces   *group.Filter
 	state        scheduler.TaskState
 	retrying     bool
+	hearing      hearing
 	cause        string // a kind, or the cause of a group
 	details      string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting      string
@@ -48,10 +49,14 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 		f.details = line
 	}
 	f.retrying = l.GetState() == "retrying"
-	for !f.retrying && f.state.String() != l.GetState() {
+	f.hearing = hearings[l.GetState()]
+	if f.hearing != 0 {
+		f.state = scheduler.Failed
+	}
+	for !f.retrying && f.hearing == 0 && f.state.String() != l.GetState() {
 		f.state++
 		if f.state > scheduler.Cancelled {
-			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed or cancelled", l.GetState())
+			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed, unheard, unconfirmed or cancelled", l.GetState())
 		}
 	}
 	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker} {
@@ -90,6 +95,8 @@ func (f *filter) hasNamespaces(scope scheduler.Scope) bool {
 func (f *filter) hasAllButNamespaces(x *traits) bool {
 	switch {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
+		return false
+	case f.hearing != 0 && f.hearing != x.hearing:
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false

@@ -143,9 +143,13 @@ func trueFirst(a, b bool) int {
 
 func (o *overviewer) addFinished() {
 	groups := map[string]*api.FailureGroup{}
+	var unconfirmedTasks uint64
 	o.eachVisible(func(c *class, tasks uint64) {
 		if c.answered {
 			return
+		}
+		if c.hearing == unconfirmed {
+			unconfirmedTasks += tasks
 		}
 		o.out.Tasks[c.state.String()] += tasks
 		if c.state == scheduler.Failed {
@@ -158,6 +162,7 @@ func (o *overviewer) addFinished() {
 			groups[c.cause].Count += tasks
 		}
 	})
+	o.addHearings(unconfirmedTasks)
 	if len(groups) == 0 {
 		return
 	}

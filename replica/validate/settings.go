@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -67,14 +68,14 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 		capabilities("the worker has", c.Has, scheduler.MaxHas))
 }
 
-var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
+var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleCall, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
 
 func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 	level, _ := farm()
 	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
 	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
 	case !slices.Contains(roles, c.Role):
-		return invalid("there is no role %s: use read, run, work, worker, admin or node", names.Quote(string(c.Role)))
+		return invalid("there is no role %s: use read, call, run, work, worker, admin or node", names.Quote(string(c.Role)))
 	case c.Once && c.Role != scheduler.RoleNode:
 		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", c.Role)
 	case c.Role == scheduler.RoleNode && len(patterns) > 0:
@@ -95,9 +96,28 @@ func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 		}
 	}
 	return cmp.Or(
+		callerGrant(&c.Grant, level),
 		allowances(&c.Grant, farm),
 		name(names.Name.UpTo(scheduler.MaxTokenName), "token name", c.Name),
 		duration("lifetime", c.Lifetime, 0, scheduler.MaxTokenLifetime))
+}
+
+// callerGrant checks the settings of a token if it has the role call.
+func callerGrant(g *scheduler.Grant, level uint64) *Refusal {
+	switch {
+	case g.Role != scheduler.RoleCall:
+		return nil
+	case !feature.FinalAnswers.In(level):
+		return invalid("%v", feature.FinalAnswers.Refusal())
+	case len(g.Allow) > 0:
+		return invalid("a token with the role call brings no code, so it needs no allowance")
+	}
+	for _, method := range g.Handlers {
+		if !strings.ContainsAny(method, ".*") {
+			return invalid("%s matches no method: write the type too, as in Account.Pay or Account.*", names.Quote(method))
+		}
+	}
+	return nil
 }
 
 func allowances(g *scheduler.Grant, farm Farm) *Refusal {

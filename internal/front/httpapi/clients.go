@@ -122,9 +122,12 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 	return farm, status.Security.Token, nil
 }
 
-// mayChange returns ErrDenied if the role of the token, which never changes, permits no change of tasks, jobs or
-// namespaces. The farm would refuse the request too, but only after this node has decoded it.
-func (c *client) mayChange() error {
+// mayChange returns ErrDenied if the role of the token, which never changes, does not permit the change
+// of a route. The farm would refuse the request too, but only after this node has decoded it.
+func (c *client) mayChange(rt route) error {
+	if c.token != nil && c.token.Role == tasks.RoleCall && rt.canCall() {
+		return nil
+	}
 	if t := c.token; t != nil && t.Role != tasks.RoleRun && t.Role != tasks.RoleAdmin {
 		return fmt.Errorf("%w: token %s has the role %s, but this needs the role run or admin", tasks.ErrDenied, t.ID, t.Role)
 	}

@@ -53,6 +53,11 @@ type route struct {
 	body         bodyUse
 }
 
+const callPath = "namespaces/{namespace}/call/{method}"
+
+// canCall reports whether a request to the route can call a deployed method.
+func (rt route) canCall() bool { return rt.path == callPath || rt.path == "tasks" }
+
 // bodyUse is what a route does with the body of a request.
 type bodyUse int
 
@@ -77,7 +82,7 @@ var routes = []route{
 	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0, noBody},
 	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
-	{method: http.MethodPost, path: "namespaces/{namespace}/call/{method}", parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
+	{method: http.MethodPost, path: callPath, parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
 	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
 	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
 }
@@ -149,7 +154,7 @@ func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request, body *r
 // carryOut serves the request of a token that the farm has accepted.
 func (c *call) carryOut(rt route, client *client) error {
 	if rt.method != http.MethodGet {
-		if err := client.mayChange(); err != nil {
+		if err := client.mayChange(rt); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/sys/budget"
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/awaited"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -95,7 +96,11 @@ func (c *call) submit(t tasks.Task) error {
 		return err
 	}
 	t.ID = id
-	h, err := c.farm.Submit(c.ctx, t)
+	ctx := c.ctx
+	if c.wait > 0 {
+		ctx = awaited.Context(ctx)
+	}
+	h, err := c.farm.Submit(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -201,11 +206,14 @@ func cancelTask(c *call) error {
 
 var states = []tasks.State{tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled}
 
+// taskStates are the states by which a list of tasks can select.
+var taskStates = append(slices.Clip(states), tasks.Unheard, tasks.Unconfirmed)
+
 func listTasks(c *call) error {
 	q := c.query
 	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"), Handler: q.Get("handler")}
-	if f.State != "" && !slices.Contains(states, f.State) {
-		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), states)
+	if f.State != "" && !slices.Contains(taskStates, f.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), taskStates)
 	}
 	var err error
 	if f.Limit, err = c.limit(); err != nil {

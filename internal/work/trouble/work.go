@@ -119,9 +119,24 @@ func (f *finder) failures() {
 		p := f.add(Retrying, "tasks", `"farm task list --state retrying" lists them`, "%s again after a failed attempt", tasksThat(n, "tries", "try"))
 		addExample(p, groups)
 	}
-	if n := o.GetTasks()["failed"]; n > 0 {
-		p := f.add(Failed, "tasks", `"farm task list --state failed" lists them: retry or remove them`, "%s failed", tasksThat(n, "has", "have"))
-		addExample(p, o.Failures)
+	f.failedTasks()
+}
+
+// failedTasks advises a retry only for the failures that no caller has heard. A caller who was refused may have called again.
+func (f *finder) failedTasks() {
+	o := f.Overview
+	n, groups, calls := o.GetTasks()["failed"], o.GetFailures(), o.GetUnconfirmed()
+	if calls != nil {
+		n, groups = o.Unheard.GetCount(), []*api.FailureGroup{o.Unheard}
+	}
+	if n > 0 {
+		const remedy = `"farm task list --state unheard" lists them: use "farm task retry --all --state unheard", or remove them`
+		addExample(f.add(Failed, "tasks", remedy, "%s failed", tasksThat(n, "has", "have")), groups)
+	}
+	if calls != nil {
+		const remedy = `"farm task list --state unconfirmed" lists them: ask their callers, who may have called again, and then remove them`
+		p := f.add(Failed, "calls", remedy, "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
+		addExample(p, []*api.FailureGroup{calls})
 	}
 }
 

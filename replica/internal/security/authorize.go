@@ -37,17 +37,20 @@ type rule struct {
 
 const anyRight = ^scheduler.Right(0)
 
+// readsTask has the rights that permit a look at the outcome of a task to which the token applies.
+const readsTask = scheduler.MayRead | scheduler.MayCall
+
 var methodRules = map[string]rule{
 	api.Farm_Do_FullMethodName:        {right: anyRight}, // ruleOf has the rules of calls
 	api.Farm_One_FullMethodName:       {right: anyRight},
-	api.Farm_Watch_FullMethodName:     {right: scheduler.MayRead},
+	api.Farm_Watch_FullMethodName:     {right: readsTask},
 	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
 	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Locator_Locate_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Relay_Carry_FullMethodName:    {right: scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
-	api.Parts_Get_FullMethodName:      {right: scheduler.MayRead | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
+	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
+	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayCall | scheduler.MayWork | scheduler.MayCompute},
+	api.Parts_Get_FullMethodName:      {right: readsTask | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
 	api.Copies_Store_FullMethodName:   {needsKey: true},
 	api.Copies_Fetch_FullMethodName:   {needsKey: true},
 	api.Copies_Fence_FullMethodName:   {needsKey: true},
@@ -70,12 +73,14 @@ var methodRules = map[string]rule{
 func ruleOf(c *api.Call) rule {
 	const read, run = scheduler.MayRead, scheduler.MayRun
 	switch op := c.Op.(type) {
-	case *api.Call_Status, *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListSchedules:
+	case *api.Call_Status:
+		return statusRule(op.Status)
+	case *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListSchedules:
 		return rule{right: read}
 	case *api.Call_ListQueues:
 		return rule{right: read, queue: op.ListQueues.GetName()}
 	case *api.Call_Wait, *api.Call_GetTask:
-		return rule{right: read, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
+		return rule{right: readsTask, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
 	case *api.Call_GetJob, *api.Call_ListFailures:
 		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
@@ -105,7 +110,9 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
 	case *api.Call_KeepReceipt, *api.Call_Deploy, *api.Call_RemoveDeployment:
 		return rule{right: run}
-	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
+	case *api.Call_Submit:
+		return rule{right: run | scheduler.MayCall}
+	case *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
 		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_LimitJob, *api.Call_RemoveJob, *api.Call_Commit:
 		return rule{right: run}
 
@@ -218,6 +225,9 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *scheduler.Token, refus
 	if result.Code != scheduler.OK {
 		return nil, errs.API(api.Code_DENIED, "%s", result.Detail)
 	}
+	if OnlyCalls(limited) {
+		return limited, checkWorkOfCaller(limited, c.GetSubmit().GetWork())
+	}
 	return limited, nil
 }
 
@@ -229,7 +239,7 @@ func CheckWatch(s *scheduler.State, by, id string) error {
 	if by == "" {
 		return nil
 	}
-	limited, result := rule{right: scheduler.MayRead, task: id}.check(s, by)
+	limited, result := rule{right: readsTask, task: id}.check(s, by)
 	if limited != nil && s.Task(id) == nil { // another token could create the task
 		return status.Errorf(codes.NotFound, "there is no task %s", id)
 	}

@@ -21,7 +21,11 @@ func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
+	hasFinalAnswers := feature.FinalAnswers.In(n.store.Level())
 	for i, cmd := range cmds {
+		if retry, ok := cmd.(*scheduler.Retry); ok {
+			retry.Selected = hasFinalAnswers // the clients of all releases use this call only for selections
+		}
 		cmds[i] = c.Request(cmd)
 	}
 	n.store.ProposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {

@@ -14,12 +14,24 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/route"
+	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
 )
 
+// answerCaller tells a token with the role call the members of the farm, and its own rights.
+func (n *Service) answerCaller(c *route.Call) {
+	v := n.memberStatus()
+	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
+}
+
 func (n *Service) answerStatus(c *route.Call) {
+	if security.OnlyCalls(c.Limited) {
+		n.answerCaller(c)
+		return
+	}
 	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
 	var err error

@@ -37,6 +37,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if s.Reuse && n.wouldReuseLost(cmd, c.By) {
 		cmd.Options.Fingerprint.Reuse = false
 	}
+	if s.Detached {
+		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
+	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {

@@ -309,6 +309,7 @@ func (c *Carrier) CheckRoom(ctx context.Context, bytes int64) error {
 	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	switch s := r.GetStatus(); {
+	case errors.Is(err, conn.ErrDenied): // the role call cannot ask, and learns of a lack of room with its submission
 	case err != nil:
 		return fmt.Errorf("status: %w", err)
 	case s.GetFull() != "":

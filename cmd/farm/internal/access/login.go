@@ -59,7 +59,7 @@ func (a *actions) login(ctx context.Context, addrs []string, token credential.To
 		return err
 	}
 	defer client.Close()
-	s, err := client.Status(ctx)
+	s, err := client.PeekStatus(ctx, false) // the role call cannot read the whole status
 	if err != nil {
 		return err
 	}

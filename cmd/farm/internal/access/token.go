@@ -40,6 +40,7 @@ func (a *actions) tokenCommand() *cli.Command {
 
 func (a *actions) tokenCreateCommand() *cli.Command {
 	var o tasks.TokenOptions
+	var methods []string
 	patterns := func(name, kind string, to *[]string) cli.Flag {
 		return cmdline.ListFlag(name, "limit the token to "+kind+" that match `PATTERN`; may be repeated", func(all []string) error {
 			*to = all
@@ -50,13 +51,14 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 		Name: "create", Usage: "create a token and print it", UsageText: "farm token create [flags] [NAME]",
 		Description: "farm cannot show the token again. Its public ID begins with NAME.\n\n" +
 			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers, which can use the namespaces of --ns. " +
+			"The role call can only call deployed methods and read these calls. It has only the queue default, unless you give --queue. " +
 			"The role admin can do everything.\n\n" +
 			"Only administrators without patterns and tokens with --allow can start programs and commands. " +
 			"A command can do whatever the user of its worker can.\n\n" +
 			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
-			"Limits: In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
+			"Limits: In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list. --method needs --role call.",
 		Flags: cmdline.ClientFlags(
-			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
+			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, call, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
 			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},
 			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
 			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
@@ -69,6 +71,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 				}
 				return err
 			}),
+			patterns("method", "deployed methods, such as Account.Pay,", &methods),
 			patterns("ns", "namespaces", &o.Namespaces), patterns("queue", "queues", &o.Queues), patterns("handler", "handlers", &o.Handlers)),
 		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			switch {
@@ -76,6 +79,12 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 				return cmdline.UsageErrorf("token create: use either --node or --role")
 			case c.Bool("worker") && (c.Bool("node") || c.IsSet("role")):
 				return cmdline.UsageErrorf("token create: use only one of --worker, --node and --role")
+			case len(methods) > 0 && o.Role != tasks.RoleCall:
+				return cmdline.UsageErrorf("token create: --method needs --role call")
+			case o.Role == tasks.RoleCall && len(o.Handlers) > 0:
+				return cmdline.UsageErrorf("token create: the role call has no handlers: use --method")
+			case o.Role == tasks.RoleCall:
+				o.Handlers = methods
 			case c.Bool("node"):
 				o.Role = tasks.RoleNode
 			case c.Bool("worker"):
@@ -151,10 +160,10 @@ type TokenJSON struct {
 	ID         string   `json:"id" about:"public ID of the token"`
 	Token      string   `json:"token,omitempty" about:"only for a new token: its secret text"`
 	Name       string   `json:"name" about:"name of the token"`
-	Role       string   `json:"role" about:"read, run, work, worker, admin or node"`
+	Role       string   `json:"role" about:"read, call, run, work, worker, admin or node"`
 	Namespaces []string `json:"namespaces,omitempty" about:"patterns of the namespaces to which it applies"`
 	Queues     []string `json:"queues,omitempty" about:"patterns of queues"`
-	Handlers   []string `json:"handlers,omitempty" about:"patterns of handlers"`
+	Handlers   []string `json:"handlers,omitempty" about:"patterns of handlers; with the role call, of methods"`
 	Once       bool     `json:"once,omitempty" about:"whether only one node can join with it"`
 	Used       bool     `json:"used,omitempty" about:"whether a node has joined with it"`
 	Created    string   `json:"created" about:"time of its creation"`

@@ -164,7 +164,7 @@ var flagKinds = map[string]string{
 // fixedWords has the kinds whose words never change.
 var fixedWords = map[string][]string{
 	"shell":        slices.Sorted(maps.Keys(completionScripts)),
-	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying"},
+	"task state":   {"queued", "running", "succeeded", "failed", "cancelled", "retrying", "unheard", "unconfirmed"},
 	"catch up":     {"none", "one", "all"},
 	"parked state": {"failed", "cancelled"},
 	"final state":  {"failed", "cancelled", "succeeded"},

@@ -105,7 +105,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if err != nil {
 		return err
 	}
-	out := &stepOutput{actions: a, conn: conn, src: src, options: o, labelled: tasks.IsSelection(t.Namespace)}
+	out := &stepOutput{actions: a, conn: conn, src: src, options: o, call: t.Call, labelled: tasks.IsSelection(t.Namespace)}
 	out.alone = len(group.Names()) == 1
 	out.typos.SetLimit(parallelRemovals)
 	t.Namespace = ""

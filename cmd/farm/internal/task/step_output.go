@@ -26,8 +26,9 @@ type stepOutput struct {
 	conn     *connect.Connection
 	src      work.Source
 	options  *stepOptions
-	labelled bool // each line begins with its namespace
-	alone    bool // the step has one namespace, so the command ends with its error
+	call     string // Task.Call of the step
+	labelled bool   // each line begins with its namespace
+	alone    bool   // the step has one namespace, so the command ends with its error
 
 	typos     errgroup.Group
 	failed    []error
@@ -42,7 +43,7 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 	case ctx.Err() != nil && info.State == tasks.Cancelled: // the report of the step names the namespace
 		err = context.Cause(ctx)
 	case s.options.detach:
-		err = s.showSubmitted(&tasks.Submitted{ID: info.ID, Existing: info.State}, s.options.json)
+		err = s.showSubmitted(&tasks.Submitted{ID: info.ID, Existing: info.State}, s.call, s.options.json)
 	default:
 		err = s.showTask(ctx, ns, info)
 	}

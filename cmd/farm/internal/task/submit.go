@@ -16,6 +16,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/awaited"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/tasks"
@@ -186,13 +187,13 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	if t.Program != nil || t.Call != "" {
 		out = console.NewProgramOutput(a.io)
 	}
-	h, err := a.submitTask(ctx, conn, t)
+	h, err := a.submitTask(awaited.Context(ctx), conn, t)
 	duplicate := err == nil && h.Duplicate
 	if duplicate {
 		err = view.CheckKeyHolder(ctx, h, &t)
 	}
 	if err == nil {
-		a.reportDuplicate(h)
+		a.reportDuplicate(h, t.Call)
 		stopExplaining := explainWaiting(ctx, a.io, conn, h.ID)
 		if json {
 			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
@@ -207,6 +208,8 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		}
 		if work.CancelInterrupted(ctx, conn, t.ID) {
 			a.io.Message("cancelled task %s", t.ID)
+		} else if h != nil && ctx.Err() != nil {
+			a.io.Message("could not cancel task %s, so it may still run", t.ID)
 		}
 		return err
 	}
@@ -235,12 +238,15 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 }
 
 // reportDuplicate reports that the farm created no task, because another one has the unique
-// key, or has the ID and has not succeeded.
-func (a *actions) reportDuplicate(h *tasks.Submitted) {
+// key, or has the ID and has not succeeded. call is Task.Call of the submission.
+func (a *actions) reportDuplicate(h *tasks.Submitted, call string) {
+	hasFailed := h.Existing == tasks.Failed || h.Existing == tasks.Cancelled
 	switch {
 	case h.Duplicate:
 		a.io.Message("no new task, because task %s has the unique key", h.ID)
-	case h.Existing == tasks.Failed, h.Existing == tasks.Cancelled:
+	case hasFailed && kinds.ReceiverOf(call) != "": // a retry would contradict the answer that the first caller has got
+		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID", h.Existing)
+	case hasFailed:
 		a.io.Message(`no new task, because a %s task has this ID: use another ID, or "farm task retry %s"`, h.Existing, h.ID)
 	}
 }
@@ -252,12 +258,12 @@ func (a *actions) runDetached(ctx context.Context, conn *connect.Connection, t t
 		return err
 	}
 	a.farm.WarnLocalFarmStops(conn)
-	return a.showSubmitted(h, asJSON)
+	return a.showSubmitted(h, t.Call, asJSON)
 }
 
 // showSubmitted prints the ID of a task.
-func (a *actions) showSubmitted(h *tasks.Submitted, asJSON bool) error {
-	a.reportDuplicate(h)
+func (a *actions) showSubmitted(h *tasks.Submitted, call string, asJSON bool) error {
+	a.reportDuplicate(h, call)
 	if asJSON {
 		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate, Existing: string(h.Existing)})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -33,8 +34,26 @@ func (a *actions) taskRetryCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
 			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
-			"It also ends the wait for a change of a namespace.",
-		changeSelected: (*connect.Connection).RetryAll, changeOne: a.retryTask, inOrder: true})
+			"It also ends the wait for a change of a namespace.\n\n" +
+			"--state unheard selects the failed tasks without the calls of deployed methods whose callers may know of the failure. " +
+			"No selection retries a call of a token with the role call.",
+		changeSelected: a.retrySelected, changeOne: a.retryTask, inOrder: true})
+}
+
+// retrySelected retries a selection of tasks, and then tells the user about the answers in it.
+//
+//nolint:revive // bulkVerb.changeSelected has the signature of a method expression, with the receiver first
+func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		var answers tasks.RetriedAnswers
+		conn.RetryAllCounting(ctx, f, &answers)(yield)
+		if n := answers.Repeated; n > 0 {
+			a.io.Message("repeated %d answered %s: a caller may have acted on the failure; --state unheard leaves out such calls", n, console.Plural(n, "call"))
+		}
+		if n := answers.Final; n > 0 {
+			a.io.Message("left out %d %s with a final answer", n, console.Plural(n, "call"))
+		}
+	}
 }
 
 // retryTask retries a task, and tells the user if the task still waits for its start time.
@@ -55,16 +74,14 @@ func (a *actions) taskCancelCommand() *cli.Command {
 }
 
 // parkedStates are the states in which a task can be retried and removed.
-var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled}
+var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
 
 func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 	var f tasks.Filter
 	var every bool
 	verb := "task " + b.name
-	states := fmt.Sprintf("%s or %s", b.states[0], b.states[1])
-	if len(b.states) > 2 {
-		states = fmt.Sprintf("%s, %s or %s", b.states[0], b.states[1], b.states[2])
-	}
+	last := len(b.states) - 1
+	states := strings.Join(stateNames(b.states[:last]), ", ") + " or " + string(b.states[last])
 	flags := append(filterFlags(&f),
 		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
 		stateFlag(fmt.Sprintf("select only tasks in `STATE`: %s (default: %s)", states, b.defaultStates), &f.State, b.states...))

@@ -60,12 +60,16 @@ func parsePastTime(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, errors.New("is not an age such as 90m or 48h, or a time such as 2026-03-01 or 2026-03-01T12:00:00Z")
 }
 
+func stateNames(states []tasks.State) (list []string) {
+	for _, s := range states {
+		list = append(list, string(s))
+	}
+	return list
+}
+
 // stateFlag returns the flag that selects tasks in one of the given states.
 func stateFlag(usage string, to *tasks.State, states ...tasks.State) cli.Flag {
-	var valid []string
-	for _, s := range states {
-		valid = append(valid, string(s))
-	}
+	valid := stateNames(states)
 	return &cli.GenericFlag{Name: "state", Usage: usage, Value: cmdline.Setter(func(text string) error {
 		if text != "" && !slices.Contains(valid, text) {
 			return fmt.Errorf("is not one of %s", strings.Join(valid, ", "))
