@@ -98,11 +98,11 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 // permitted lists the calls and methods by the roles that may use them.
 var permitted = map[string]string{
 	"read call run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
-	"read call run work admin":             "Farm/Watch wait get_task",
+	"read call run work admin":             "Farm/Watch wait get_task get_work",
 	"call run admin":                       "submit",
 	"read run work admin": `ServerReflection/ServerReflectionInfo list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments list_messages`,
+		read_variables search_tasks get_overview list_attempts list_changes list_map_tasks list_deployments list_messages`,
 	// The role work applies to no pattern of namespaces here.
 	"read run admin": "get_deployment",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.

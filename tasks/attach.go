@@ -70,7 +70,11 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 		return cargo.Attachments{}, err
 	}
 	content := t.content()
-	if msg.Id != "" { // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
+	switch {
+	case msg.Id == "": // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
+	case t.callsDeployment(): // all workers for methods know attributes, and the role call could not ask
+		content.Attributes = true
+	default:
 		var err error
 		if content.Attributes, err = c.farm.Cargo.KeepsAttributes(ctx); err != nil {
 			return cargo.Attachments{}, err

@@ -79,8 +79,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read}
 	case *api.Call_ListQueues:
 		return rule{right: read, queue: op.ListQueues.GetName()}
-	case *api.Call_Wait, *api.Call_GetTask:
-		return rule{right: readsTask, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId())}
+	case *api.Call_Wait, *api.Call_GetTask, *api.Call_GetWork:
+		return rule{right: readsTask, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId(), c.GetGetWork().GetTask())}
 	case *api.Call_GetJob, *api.Call_ListFailures:
 		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
@@ -89,8 +89,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read}
 	case *api.Call_SearchTasks, *api.Call_GetOverview: // the index applies the patterns of the token
 		return rule{right: read}
-	case *api.Call_ListAttempts, *api.Call_GetWork:
-		return rule{right: read, task: cmp.Or(c.GetListAttempts().GetTask(), c.GetGetWork().GetTask())}
+	case *api.Call_ListAttempts:
+		return rule{right: read, task: op.ListAttempts.GetTask()}
 	case *api.Call_ListMapTasks:
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
