@@ -28,9 +28,12 @@ type bulkVerb struct {
 }
 
 var bulkVerbs = []bulkVerb{
-	{"Retry", "retried", "They run again, with all their retries.", []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, (*tasks.Client).RetryAll},
-	{"Cancel", "cancelled", "You can retry them later.", []tasks.State{tasks.Queued, tasks.Running}, (*tasks.Client).CancelAll},
-	{"Remove", "removed", "Their inputs and output are lost for good.", []tasks.State{tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}, (*tasks.Client).DropAll},
+	{Label: "Retry", Past: "retried", Effect: "They run again, with all their retries.",
+		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, apply: (*tasks.Client).RetryAll},
+	{Label: "Cancel", Past: "cancelled", Effect: "You can retry them later.",
+		states: []tasks.State{tasks.Queued, tasks.Running}, apply: (*tasks.Client).CancelAll},
+	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good.",
+		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}, apply: (*tasks.Client).DropAll},
 }
 
 func (b bulkVerb) name() string { return strings.ToLower(b.Label) }
