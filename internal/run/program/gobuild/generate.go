@@ -61,7 +61,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 		return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
 	}
 	if hasDeployments(release) {
-		err = p.addVariablesOfImports(ctx, s, arch, files)
+		err = p.addFilesForFields(ctx, s, arch, release, files)
 	}
 	return files, mainDir, err
 }

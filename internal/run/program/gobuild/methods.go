@@ -87,16 +87,28 @@ func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 	return code
 }
 
-// addVariablesOfImports adds a file to each package of the user's modules that a package with methods imports, also
-// indirectly. That file registers the variables, so that the runtime notices their pointers in fields.
-func (p *Package) addVariablesOfImports(ctx context.Context, s *Source, arch string, files map[string][]byte) error {
-	if len(s.Methods()) == 0 || s.onlyComputes() {
+// addFilesForFields adds the files that stored fields need to a package with methods, and to each package of the user's
+// modules that it imports, also indirectly.
+func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch, release string, files map[string][]byte) (err error) {
+	if len(s.Methods()) == 0 {
 		return nil
 	}
-	imports, err := p.ownImports(ctx, arch, s)
-	if err != nil {
-		return err
+	var imports []*Source
+	if !s.onlyComputes() {
+		if imports, err = p.ownImports(ctx, arch, s); err != nil {
+			return err
+		}
 	}
+	p.addVariablesOfImports(imports, files)
+	if release == "95a6677" { // it has linked only the types of the package itself
+		return nil
+	}
+	return p.addLinkedTypes(ctx, append(imports, s), files)
+}
+
+// addVariablesOfImports adds a file that registers the variables to each package, so that the runtime notices their
+// pointers in fields.
+func (p *Package) addVariablesOfImports(imports []*Source, files map[string][]byte) {
 	for _, imported := range imports {
 		farm := imported.runtimeName()
 		statements := imported.appendVariables(nil, farm, imported.Name+".")
@@ -110,7 +122,6 @@ func (p *Package) addVariablesOfImports(ctx context.Context, s *Source, arch str
 		const format = "package %s\n\nimport %s %q\n\nfunc init() {\n%s}\n"
 		files[filepath.Join(imported.listed.Dir, name)] = fmt.Appendf(nil, format, imported.Name, farm, p.runtimePath, statements)
 	}
-	return nil
 }
 
 // CheckMethod returns an error unless a task with a namespace can call the method with this name.
