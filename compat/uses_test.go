@@ -18,7 +18,10 @@ import (
 
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
-var corrected = map[string]string{}
+var corrected = map[string]string{
+	`^nil-interface\+binary .* by (method-\w+|exact-reply|argument|message-of-method|result)\b.*\n.*\n\+ [^r]`: "an argument or result " +
+		"has silently lost the fields that a MarshalBinary without the tag lacks, and that the release before has delivered",
+}
 
 // gateUses is the size of a short run, with the seed of the gate.
 var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}

@@ -147,6 +147,8 @@ func (m Mode) keepsBodies(p part, table *typeTable) bool {
 			return false
 		case !slices.EqualFunc(d.fields, to.fields, func(f fieldDesc, g field) bool { return f.name == g.name && is(f.typ, g.plan) }):
 			return false
+		case to.hasMessageFields() && !namesKeepMeaning(p.planner.plan(i, 0), to):
+			return false
 		}
 	}
 	for i := len(table.plans); i < len(p.descs); i++ {
@@ -188,6 +190,8 @@ type converter struct {
 	types   map[string]*plan // by their ids, because one type can have several plans
 
 	warn func(message string) // can be nil
+
+	messages messageCache
 
 	lenient bool     // ignore the fields that have no place
 	ignored []string // their names
@@ -361,6 +365,8 @@ func (c *converter) direct(p part, to *plan) {
 	switch {
 	case isJSON && p.plan().id != to.id:
 		c.byText(p, to)
+	case c.convertsByNumbers(p, to):
+		c.message(p, to)
 	case isReal(p.kind()):
 		c.number(p, to)
 	case p.isList() && to.kind == kSlice:
@@ -401,7 +407,7 @@ func (c *converter) byText(p part, to *plan) {
 	}
 	var unit []byte
 	c.withJSON(func() {
-		b := jsonBuilder{json: parseJSON(p.json()), opt: ReadOptions{Strict: c.strict}}
+		b := jsonBuilder{json: parseGoJSON(p.jsonFor(to.rt)), opt: ReadOptions{Strict: c.strict}}
 		if b.json.isNull(0) && !acceptsNull(to.kind) {
 			c.fail("null does not fit %s", describeType(to))
 		}

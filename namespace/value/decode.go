@@ -125,7 +125,7 @@ func Decode(data []byte, roots []Root, lim CodecLimits) error {
 // Decode sets variables from one unit. roots must be in the order of the unit's names, and their
 // static types must be the types in data.
 //
-// Decode sets the roots only after it has read all of data. After an error they are unchanged.
+// After an error the roots are unchanged.
 // The error is a *CorruptError, a *ChangedError or a *LimitError. The memory used is bounded by a
 // multiple of len(data).
 func (c Codec) Decode(data []byte, roots []Root) error {
@@ -193,7 +193,9 @@ type decoder struct {
 
 	static   *typeTable // of the roots
 	extended bool       // their types include extendedTypes
-	retyped  bool       // the data describes some type in an earlier form
+	retyped  bool       // the data describes some type or message in an earlier form
+
+	atEnd []func() // changes that need the content of all objects
 }
 
 // object is an object of the unit, in memory.
@@ -229,24 +231,54 @@ func (d *decoder) unit(roots []Root) {
 	d.off, d.static = len(header), static
 	d.plans = slices.Clip(static.plans)
 	d.dynamicTypes(static)
-	fresh := make([]reflect.Value, len(roots)) // replace the variables at the end
 	for i, pl := range pls {
-		fresh[i] = reflect.New(pl.rt).Elem()
 		d.objs = append(d.objs, object{plan: pl, count: 1, addr: roots[i].Value.Addr().UnsafePointer()})
 	}
 	d.objects()
+	spare := make([]reflect.Value, len(roots))
+	for i, pl := range pls {
+		spare[i] = reflect.New(pl.rt).Elem()
+	}
+	if slices.ContainsFunc(d.plans, storesItself) {
+		d.bodiesInPlace(roots, spare)
+		return
+	}
+	d.bodies(spare)
+	for i := range roots {
+		roots[i].Value.Set(spare[i])
+	}
+}
+
+// bodies decodes all objects. The first ones go to the given values instead of their own addresses.
+func (d *decoder) bodies(instead []reflect.Value) {
 	for i, o := range d.objs {
-		if i < len(roots) {
-			o.addr = fresh[i].Addr().UnsafePointer()
+		if i < len(instead) {
+			o.addr = instead[i].Addr().UnsafePointer()
 		}
 		d.body(&o)
 	}
 	if d.remaining() != 0 {
 		d.fail("%d bytes after the end", d.remaining())
 	}
-	for i := range roots {
-		roots[i].Value.Set(fresh[i])
+	for _, finish := range d.atEnd {
+		finish()
 	}
+}
+
+// bodiesInPlace decodes the roots at their own addresses, because UnmarshalBinary can keep the address of its receiver,
+// for example in a callback. The spare values keep the old roots in case of an error.
+func (d *decoder) bodiesInPlace(roots []Root, spare []reflect.Value) {
+	for i, root := range roots {
+		spare[i].Set(root.Value)
+		root.Value.SetZero()
+	}
+	defer func() {
+		for i, old := range spare {
+			roots[i].Value.Set(old)
+		}
+	}()
+	d.bodies(nil)
+	spare = nil
 }
 
 // wrongType fails with the reason why the data does not begin with the expected header.
@@ -337,8 +369,12 @@ func (d *decoder) mapEntries(o *object) {
 		if t := timeIn(kp, key.Addr().UnsafePointer()); t != nil && !kp.refs {
 			twin = d.separateKey(m, key, t, twin)
 		}
+		waiting := len(d.atEnd)
 		d.value(ep, elem.Addr().UnsafePointer(), 1)
 		m.SetMapIndex(key, elem)
+		if len(d.atEnd) > waiting { // the map has a copy
+			d.atEnd = append(d.atEnd, func() { m.SetMapIndex(key, elem) })
+		}
 	}
 	if m.Len() != o.count {
 		d.fail("a map with equal keys")
@@ -491,6 +527,9 @@ func (d *decoder) composite(pl *plan, p unsafe.Pointer, depth int) {
 		for i := range pl.fields {
 			f := &pl.fields[i]
 			d.value(f.plan, unsafe.Add(p, f.offset), depth+1)
+		}
+		if pl.isMessage {
+			d.finishMessage(pl, p)
 		}
 	case kOpaque:
 		d.opaqueValue(pl, p)
@@ -669,7 +708,7 @@ func (d *decoder) interfaceValue(pl *plan, p unsafe.Pointer, depth int) {
 	if dyn.minSize > d.remaining() {
 		d.fail("it ends too early")
 	}
-	v := reflect.New(dyn.rt).Elem()
+	v, waiting := reflect.New(dyn.rt).Elem(), len(d.atEnd)
 	d.value(dyn, v.Addr().UnsafePointer(), depth+1)
 	if tag == tagBoxed {
 		v = d.box(pl, dyn, v)
@@ -682,7 +721,11 @@ func (d *decoder) interfaceValue(pl *plan, p unsafe.Pointer, depth int) {
 	if !v.Type().AssignableTo(pl.rt) {
 		d.fail("a %s in an interface of type %s", shortID(dyn), shortID(pl))
 	}
-	reflect.NewAt(pl.rt, p).Elem().Set(v)
+	holder, content := reflect.NewAt(pl.rt, p).Elem(), v
+	holder.Set(content)
+	if len(d.atEnd) > waiting { // the interface has a copy
+		d.atEnd = append(d.atEnd, func() { holder.Set(content) })
+	}
 }
 
 // withName returns the content of an interface for a value that was stored without a box. See Boxer.Unboxed.

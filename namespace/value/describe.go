@@ -81,6 +81,12 @@ func (d *describer) describe(p *plan) schema.Type {
 	if p.rt != nil {
 		t.Text = p.rt.String()
 	}
+	if p.rt != nil && d.receiver != nil {
+		t.Message = hasMessageCode(p.rt)
+		if library := libraryOf(definingPackage(p.rt)); library != nil {
+			t.Module, t.Version = library.Path, library.Version
+		}
+	}
 	if p.name != "" || t.Kind == schema.KindOpaque || t.Kind == schema.KindInterface {
 		t.ID = p.id
 	}
@@ -141,6 +147,8 @@ func (d *describer) addFields(t *schema.Type, p *plan) {
 		described.Open = described.Embedded && f.embedded // stored values have only this mark
 		if d.receiver == nil {
 			described.JSON = tag.Get("json")
+		} else {
+			described.Number = protoNumber(f.tag)
 		}
 		t.Fields = append(t.Fields, described)
 	}

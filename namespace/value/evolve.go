@@ -34,6 +34,8 @@ func (p part) isVersionOf(to *plan) bool {
 func (p part) compareVersions(to *plan) bool {
 	d := p.desc()
 	switch {
+	case p.isMessageVersion(to, to.isMessage):
+		return true
 	case isReal(d.kind):
 		return isReal(to.kind)
 	case d.kind == kString && isBypassed(d.pkg) && to.kind == kStruct: // it has begun to store itself

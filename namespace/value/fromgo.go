@@ -45,7 +45,13 @@ var sentLimits = CodecLimits{MaxBytes: maxSentBytes}.withDefaults()
 func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
 
 // Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see leavesOut.
-func (m Mode) Encode(v reflect.Value) ([]byte, error) { return m.encode(v, m.sentPlan) }
+// The mode Exact encodes an argument or a result; a declared variable needs EncodeAndWarn.
+func (m Mode) Encode(v reflect.Value) ([]byte, error) {
+	if m == Exact {
+		return encodeByFields(v)
+	}
+	return m.encode(v, m.sentPlan)
+}
 
 // encode is Encode with a function in place of sentPlan.
 func (m Mode) encode(v reflect.Value, adapt func(*plan) *plan) ([]byte, error) {
@@ -120,6 +126,8 @@ type sentPlanner struct {
 	exact     bool
 	onlyPlain bool // leave out the unexported fields that can have values which cannot be stored
 	made      map[sentKey]*plan
+
+	byFields func(*plan) bool // see planByFields; can be nil
 }
 
 // finished returns the finished plan for a type.

@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"farm/internal/base/text/plainjson"
 )
 
 // InferJSON encodes a JSON value as a Go value whose type follows from the JSON. typ is this type
@@ -196,7 +198,7 @@ func (t *jsonTree) commonType(nodes []int) *plan {
 	var common commonScalar
 	for _, n := range nodes {
 		pl := t.scalarType(n)
-		common.add(pl, pl != intPlan || exactFloat(t.raw(n)))
+		common.add(pl, pl != intPlan || t.fitsFloat(n))
 	}
 	return common.plan()
 }
@@ -228,6 +230,17 @@ func (c *commonScalar) plan() *plan {
 	return c.found
 }
 
+// fitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits back, but the JSON of a
+// large float has only 17 of them.
+func (t *jsonTree) fitsFloat(n int) bool {
+	text := t.raw(n)
+	if !t.fromGo || !isInteger(text) {
+		return exactFloat(text)
+	}
+	f, _ := strconv.ParseFloat(string(text), 64) // exactFloat notices an error
+	return exactFloat(text) && bytes.Equal(plainjson.AppendFloat(nil, f, 64), text)
+}
+
 // exactFloat reports whether a float64 represents an integer exactly. It also reports true for
 // numbers that are not integers.
 func exactFloat(n []byte) bool {
@@ -249,7 +262,7 @@ func (t *jsonTree) interfaceType(n int) *plan {
 	case !t.isNumber(n):
 		return t.scalarType(n)
 	}
-	if _, err := strconv.ParseFloat(string(t.raw(n)), 64); err != nil || !exactFloat(t.raw(n)) {
+	if _, err := strconv.ParseFloat(string(t.raw(n)), 64); err != nil || !t.fitsFloat(n) {
 		return numberPlan
 	}
 	return floatPlan

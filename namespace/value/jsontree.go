@@ -16,6 +16,8 @@ const maxJSONDepth = maxMarshalDepth
 type jsonTree struct {
 	text  []byte
 	nodes []jsonNode
+
+	fromGo bool // a JSON method has written the text, and will read it again
 }
 
 type jsonNode struct {

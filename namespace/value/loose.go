@@ -71,7 +71,7 @@ func (p part) variableType() *plan {
 	case p.isNil():
 		return anyPlan
 	case p.isText():
-		return parseJSON(p.json()).inferType(0)
+		return parseGoJSON(p.json()).inferType(0)
 	case p.isBytes():
 		return bytesPlan
 	case p.isList():
@@ -100,8 +100,8 @@ func (p part) variableType() *plan {
 func (p part) scalarType() (pl *plan, fitsFloat bool) {
 	switch k := p.kind(); {
 	case p.isText():
-		t := parseJSON(p.json())
-		return t.scalarType(0), !t.isNumber(0) || exactFloat(t.raw(0))
+		t := parseGoJSON(p.json())
+		return t.scalarType(0), !t.isNumber(0) || t.fitsFloat(0)
 	case isIntegerKind(k):
 		_, fitsFloat = p.asFloat()
 		return intPlan, fitsFloat
@@ -123,7 +123,7 @@ func (p part) looseType() *plan {
 	case p.isNil():
 		return nil
 	case p.isText():
-		t := parseJSON(p.json())
+		t := parseGoJSON(p.json())
 		if t.isNull(0) {
 			return nil
 		}

@@ -126,6 +126,8 @@ type jsonWriter struct {
 	// cycle.
 	open map[valueKey]int // values being written → number of steps in path that lead there
 	path []string
+
+	allDigitsBelow float64 // a large float below this size is written as an exact integer
 }
 
 // write returns the JSON of root index.
@@ -304,6 +306,10 @@ func (w *jsonWriter) float(k kind) float64 {
 }
 
 func (w *jsonWriter) number(f float64, bits int) {
+	if size := math.Abs(f); bits == 64 && size > 1<<53 && size < w.allDigitsBelow {
+		w.out = strconv.AppendFloat(w.out, f, 'f', 0, bits)
+		return
+	}
 	w.out = plainjson.AppendFloat(w.out, f, bits)
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"go/token"
+	"math"
+	"math/big"
 	"reflect"
 	"slices"
 	"strconv"
@@ -107,6 +109,26 @@ func (p part) json() []byte {
 	}
 	p.read().value(p.typ, true)
 	return p.out
+}
+
+// jsonFor is json for a reader of a type, which can be nil. An integer without a declaration can be stored as a float,
+// whose usual JSON lacks digits. So a big.Int gets all digits, and so do the integers in a struct with UnmarshalJSON.
+func (p part) jsonFor(rt reflect.Type) []byte {
+	switch {
+	case rt == reflect.TypeFor[big.Int]():
+		p.allDigitsBelow = math.Inf(1)
+	case rt != nil && rt.Kind() == reflect.Struct && p.kind() == kMap:
+		p.allDigitsBelow = 1 << 64
+	}
+	defer func() { p.allDigitsBelow = 0 }()
+	return p.json()
+}
+
+// parseGoJSON is parseJSON for the JSON of a part.
+func parseGoJSON(text []byte) *jsonTree {
+	t := parseJSON(text)
+	t.fromGo = true
+	return t
 }
 
 // content returns the value in an interface. It returns a nil interface and all other parts unchanged.

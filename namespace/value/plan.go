@@ -76,6 +76,8 @@ type plan struct {
 	standIn bool   // the engine represents this interface type by a struct
 	unnamed bool   // set while the plan of an unnamed type is being built, before it has an id
 
+	isMessage bool // a protobuf message that is stored by its fields, and whose code this process has
+
 	tableOnce sync.Once
 	table     *typeTable
 
@@ -87,6 +89,9 @@ type plan struct {
 	unfindableOnce sync.Once
 	unfindableID   string // result of unfindable
 }
+
+// storesItself reports whether methods of a type write its values, as strings. The plan can be nil.
+func storesItself(pl *plan) bool { return pl != nil && pl.kind == kString && pl.opaque != nil }
 
 type field struct {
 	name     string
@@ -541,6 +546,7 @@ func (p *plan) finish() {
 			p.depth = max(p.depth, f.plan.depth)
 		}
 		p.depth++
+		p.isMessage = p.hasMessageFields() && hasMessageCode(p.rt)
 	case kPointer, kSlice, kMap, kInterface, kFunc, kChan, kUnsafePointer, kRefused:
 		p.minSize, p.refs = 1, true
 	case kOpaque:

@@ -251,6 +251,7 @@ func (t *programTypes) use(p *plan) string {
 		if p.kind == kStruct {
 			t.checkOnce(p.rt)
 		}
+		warnOfUnaskedMethods([]*plan{p}, t.warn)
 		source := t.underlying(p)
 		t.decls = append(t.decls, schema.Decl{Name: p.name, Type: source})
 	}

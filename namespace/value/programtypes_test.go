@@ -201,9 +201,9 @@ func warningsOf[T any](t *testing.T, v T, global any) string {
 	return strings.Join(all, "")
 }
 
-// queue stores itself, because it has a function.
+// queue stores itself.
 type queue struct {
-	items []*forgetful
+	items []*forgetful `farm:"binary"`
 	less  func(a, b *forgetful) bool
 }
 

@@ -1,10 +1,8 @@
 package value
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -104,15 +102,20 @@ func (f selfFormat) decode(pointer reflect.Value, text []byte) (err error) {
 	if len(text) == 0 {
 		return nil
 	}
-	digits, hasPrefix := strings.CutPrefix(string(text), f.prefix)
-	if !hasPrefix {
-		return fmt.Errorf("the text does not begin with %q", f.prefix)
-	}
-	b, err := base64.StdEncoding.DecodeString(digits)
+	b, err := f.bytesOf(string(text))
 	if err != nil {
 		return err
 	}
 	return f.unmarshal(pointer, b)
+}
+
+// bytesOf returns the bytes in a stored string.
+func (f selfFormat) bytesOf(text string) ([]byte, error) {
+	digits, hasPrefix := strings.CutPrefix(text, f.prefix)
+	if !hasPrefix && text != "" {
+		return nil, fmt.Errorf("the text does not begin with %q", f.prefix)
+	}
+	return base64.StdEncoding.DecodeString(digits)
 }
 
 // recoverMethod turns the panic of a user's method into an error. Call it with defer.
@@ -122,16 +125,7 @@ func recoverMethod(err *error) {
 	}
 }
 
-// isMessageState reports whether a field has the caches of a protobuf message, which its library fills when it needs them.
-func isMessageState(f reflect.StructField) bool {
-	return f.Type.Name() == "MessageState" && f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
-}
-
-func isMessage(rt reflect.Type) bool {
-	return rt.Kind() == reflect.Struct && rt.NumField() > 0 && isMessageState(rt.Field(0))
-}
-
-// protobufFormat is the wire format. Programs contain this package, so it cannot import the library of their messages.
+// protobufFormat is the wire format.
 var protobufFormat = selfFormat{
 	prefix: "protobuf:",
 	marshal: func(pointer reflect.Value) ([]byte, error) {
@@ -139,30 +133,7 @@ var protobufFormat = selfFormat{
 		out, err := callMessage(pointer, "Marshal", map[string]any{"Flags": deterministic})
 		return out.FieldByName("Buf").Bytes(), err
 	},
-	unmarshal: func(pointer reflect.Value, b []byte) (err error) {
-		const depth = 10000 // as in proto.Unmarshal
-		defer func() {
-			if recover() != nil { // the library has asked its missing resolver
-				err = errors.New("farm cannot read the extensions of a message: store the result of proto.Marshal")
-			}
-		}()
-		_, err = callMessage(pointer, "Unmarshal", map[string]any{"Buf": b, "Depth": depth})
-		return err
-	},
-}
-
-// callMessage calls a function of a message's protoiface.Methods with the given fields in its input.
-func callMessage(pointer reflect.Value, function string, fields map[string]any) (reflect.Value, error) {
-	message := pointer.MethodByName("ProtoReflect").Call(nil)[0]
-	call := message.MethodByName("ProtoMethods").Call(nil)[0].Elem().FieldByName(function)
-	input := reflect.New(call.Type().In(0)).Elem()
-	input.FieldByName("Message").Set(message)
-	for name, v := range fields {
-		input.FieldByName(name).Set(reflect.ValueOf(v))
-	}
-	results := call.Call([]reflect.Value{input})
-	err, _ := results[1].Interface().(error)
-	return results[0], err
+	unmarshal: mergeIntoMessage,
 }
 
 // selfStoredPlan returns the plan with which the mode Exact sends a type that stores itself, or nil for any other type.
@@ -175,6 +146,9 @@ func (s *sentPlanner) selfStoredPlan(from *plan) *plan {
 		return nil
 	}
 	pl := &plan{kind: kString, id: from.id, pkg: bypassedPrefix + from.pkg, name: from.name, rt: from.rt, opaque: o}
+	if s.byFields != nil && storesItselfUnasked(pl) && s.byFields(from) {
+		return nil
+	}
 	pl.finish()
 	return pl
 }
@@ -195,20 +169,4 @@ func (s *sentPlanner) isUndeclarable(pl *plan, seen map[*plan]bool) bool {
 	}
 	fails := func(f field) bool { return !s.leavesOut(f) && s.isUndeclarable(f.plan, seen) }
 	return slices.ContainsFunc(pl.fields, fails) || s.isUndeclarable(pl.key, seen) || s.isUndeclarable(pl.elem, seen)
-}
-
-// decodeSelfStored is Mode.decode for a variable whose type can contain types that store themselves. Their values can
-// also arrive as fields, from a cell or an older client.
-func (m Mode) decodeSelfStored(c Codec, p part, to Root, warn func(string)) error {
-	var err error
-	mismatch := caught(func() { err = m.decode(c, p, to, warn) })
-	if mismatch == nil || m != Exact || to.Type != nil {
-		return cmp.Or(mismatch, err)
-	}
-	sent := m.sentPlan(planOfReflect(to.Value.Type()))
-	if !slices.ContainsFunc(sent.singleTable().plans, storesItself) {
-		return mismatch
-	}
-	to.Type = compiledType{sent}
-	return m.decode(c, p, to, warn)
 }

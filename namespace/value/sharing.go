@@ -10,9 +10,6 @@ import (
 // A type that stores itself makes new memory when it is loaded. This file warns if the rest of a receiver or of a declared
 // variable has a pointer that such a value has too, as a map beside a tree of the same items does.
 
-// storesItself reports whether a plan has the encoding of selfEncoding. The plan can be nil.
-func storesItself(pl *plan) bool { return pl != nil && pl.kind == kString && pl.opaque != nil }
-
 // keeper is the part of a receiver or variable that holds a value.
 type keeper struct {
 	field  string
@@ -65,6 +62,7 @@ func encodeDeclared(v reflect.Value, warn func(string)) ([]byte, error) {
 	}
 	var selfStored []reflect.Type
 	for _, pl := range sent {
+		warnOfUnaskedMethods(pl.singleTable().plans, warn)
 		for _, inner := range pl.singleTable().plans {
 			if storesItself(inner) {
 				selfStored = append(selfStored, inner.rt)

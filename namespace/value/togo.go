@@ -239,7 +239,7 @@ func decodeRun(p part, n int, pl *plan, first reflect.Value) {
 
 // setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes, and describes a mismatch.
 func setByText(p part, to reflect.Value) error {
-	j, target := p.json(), to.Addr().Interface()
+	j, target := p.jsonFor(to.Type()), to.Addr().Interface()
 	if f, ok := target.(*big.Float); ok && f.Prec() == 0 {
 		f.SetPrec(precisionFor(j))
 	}
@@ -403,6 +403,9 @@ func (p part) hasSpecial() bool {
 }
 
 func (g *goSetter) setStruct(p part, t *plan, to reflect.Value) error {
+	if t.isMessage && p.plan().fieldIndex(presenceField) >= 0 && !namesKeepMeaning(p.plan(), t) {
+		return Exact.decode(Codec{}, p, Root{Value: to}, nil)
+	}
 	if isOwnTime(t) {
 		to.SetZero() // a map lacks the zone UTC
 	}

@@ -131,6 +131,9 @@ func (e *oldTypePlanner) matchFields(p *plan, d *typeDesc, now *plan) {
 		}
 		p.fields = append(p.fields, field{f.name, f.tag, f.embedded, now.fields[at].offset, pl})
 	}
+	if !namesKeepMeaning(p, now) {
+		panic(&ChangedError{declaredName(now.id), "its protobuf fields have other numbers or another order, so only a program can convert it"})
+	}
 }
 
 // declaredName returns a type for messages, without "main." before the types of the namespace.

@@ -79,6 +79,12 @@ type Type struct {
 	Key     Ref  `json:",omitempty"`
 	Elem    Ref  `json:",omitempty"`
 
+	// Message marks a stored protobuf message of a program that converts messages by the numbers of their fields.
+	Message bool `json:",omitempty"`
+	// Module and Version name the library that defines a stored type.
+	Module  string `json:",omitempty"`
+	Version string `json:",omitempty"`
+
 	Fields   []Field  `json:",omitempty"`
 	Discards []string `json:",omitempty"` // the fields with the tag `farm:"-"`, also promoted ones
 	// Former has the fields of earlier versions that this struct discards or has moved. Each one is the only field of a
@@ -94,6 +100,7 @@ type Field struct {
 	Type    Ref
 	JSON    string `json:",omitempty"` // in a parameter: its tag for JSON
 	Removed bool   `json:",omitempty"` // it only keeps the name of a removed field
+	Number  int    `json:",omitempty"` // in a stored protobuf message
 	// Embedded reports whether fields of an earlier version can move into it.
 	Embedded bool `json:",omitempty"`
 	// Open reports whether its own fields can move out of it in a later version.

@@ -75,7 +75,7 @@ func (t *Task) ExactResult(id string, v any) error {
 		const causes = "it is no message to a method, the results of all dependencies are too large, or the leader or this worker runs an older version of farm"
 		return fmt.Errorf("only the JSON of the result of task %s has arrived: %s", id, causes)
 	}
-	if err := value.Exact.Decode(value.Codec{}, d.Encoded, 0, value.Root{Value: to.Elem()}); err != nil {
+	if err := value.Exact.DecodeAndWarn(value.Codec{}, d.Encoded, 0, value.Root{Value: to.Elem()}, warnOfType); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
 	return nil

@@ -159,13 +159,15 @@ func (c *caller) setMethodArgs(req *protocol.Request) error {
 	if given < fixed || (given > fixed && !variadic) {
 		return fmt.Errorf("it takes %d, and the call has %d", fixed, given)
 	}
+	if further := len(req.Method.Arguments) - fixed; further > 0 { // at once, because a decoded value must stay at its address
+		c.args[fixed].Set(reflect.MakeSlice(c.args[fixed].Type(), further, further))
+	}
 	for i, encoded := range req.Method.Arguments {
 		to := c.args[min(i, fixed)]
 		if i >= fixed {
-			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
 			to = to.Index(i - fixed)
 		}
-		if err := value.Exact.Decode(value.Codec{}, encoded, 0, value.Root{Value: to}); err != nil {
+		if err := value.Exact.DecodeAndWarn(value.Codec{}, encoded, 0, value.Root{Value: to}, warnOfType); err != nil {
 			return fmt.Errorf("argument %d: %w", i+1, err)
 		}
 	}
