@@ -15,40 +15,54 @@ import (
 var withLibraries = flag.Bool("libraries", false, "download the modules of testdata/libraries, and store their types")
 
 // outcome is what farm does with a type. The zero outcome means that all results are right, without a warning.
-type outcome struct{ refusal, warning string }
+type outcome struct {
+	refusal, warning string
+	unproved         string // a module that a deployment names, because the results are wrong
+}
 
 // outcomes has the receivers of testdata/libraries.
 var outcomes = map[string]outcome{
-	"BitSet":       {}, // bits-and-blooms/bitset
-	"Bloom":        {}, // bits-and-blooms/bloom
-	"Currency":     {}, // x/text/currency
-	"Decimal":      {}, // shopspring/decimal
-	"Extensible":   {}, // protobuf
-	"Geometry":     {}, // paulmach/orb
-	"Graph":        {}, // gonum
-	"HyperLogLog":  {}, // axiomhq/hyperloglog
-	"KDTree":       {}, // gonum
-	"Language":     {}, // x/text/language
-	"LinkedList":   {}, // emirpasic/gods
-	"Matrix":       {}, // gonum
-	"OneOf":        {}, // protobuf
-	"OrderedMap":   {}, // elliotchance/orderedmap
-	"Roaring":      {}, // RoaringBitmap/roaring
-	"Roaring64":    {}, // RoaringBitmap/roaring
-	"Set":          {}, // deckarep/golang-set
-	"Sketch":       {}, // DataDog/sketches-go
-	"SortedMap":    {}, // tidwall/btree
-	"Timestamp":    {}, // protobuf
-	"UDecimal":     {}, // quagmt/udecimal
-	"Uint256":      {}, // holiman/uint256
-	"ULID":         {}, // oklog/ulid
-	"UUID":         {}, // google/uuid
-	"Version":      {}, // Masterminds/semver
-	"WrappedBTree": {}, // google/btree
+	"BitSet":      {}, // bits-and-blooms/bitset
+	"Bloom":       {}, // bits-and-blooms/bloom
+	"Constraints": {}, // Masterminds/semver
+	"Currency":    {}, // x/text/currency
+	"Decimal":     {}, // shopspring/decimal
+	"Extensible":  {}, // protobuf
+	"Geometry":    {}, // paulmach/orb
+	"Graph":       {}, // gonum
+	"HyperLogLog": {}, // axiomhq/hyperloglog
+	"KDTree":      {}, // gonum
+	"Language":    {}, // x/text/language
+	"LinkedList":  {}, // emirpasic/gods
+	"Matrix":      {}, // gonum
+	"OneOf":       {}, // protobuf
+	"OrderedMap":  {}, // elliotchance/orderedmap
+	"Roaring":     {}, // RoaringBitmap/roaring
+	"Roaring64":   {}, // RoaringBitmap/roaring
+	"Set":         {}, // deckarep/golang-set
+	"Sketch":      {}, // DataDog/sketches-go
+	"Timestamp":   {}, // protobuf
+	"UDecimal":    {}, // quagmt/udecimal
+	"Uint256":     {}, // holiman/uint256
+	"ULID":        {}, // oklog/ulid
+	"UUID":        {}, // google/uuid
+	"Version":     {}, // Masterminds/semver
 
 	"BTree":   {refusal: "it is a function"}, // google/btree
 	"LRU":     {refusal: "it is a function"}, // hashicorp/golang-lru
+	"Machine": {refusal: "it is a function"}, // looplab/fsm
 	"TreeMap": {refusal: "it is a function"}, // emirpasic/gods
+
+	"BigInt":   {unproved: "github.com/cockroachdb/apd/v3"},
+	"Snapshot": {unproved: "github.com/tidwall/btree"},
+
+	// These follow the advice for the types above.
+	"WrappedBigInt":   {},
+	"WrappedBTree":    {},
+	"WrappedLRU":      {},
+	"WrappedMachine":  {},
+	"WrappedSnapshot": {},
+	"WrappedTreeMap":  {},
 
 	// These use only the standard library and another package of their own module.
 	"ErrorType":  {},
@@ -83,10 +97,15 @@ func TestTypesOfLibraries(t *testing.T) {
 	if got, want := slices.Sorted(maps.Keys(oracle)), slices.Sorted(maps.Keys(outcomes)); !slices.Equal(got, want) {
 		t.Fatalf("the oracle has the receivers %q, and the table has %q", got, want)
 	}
+	first.checkUnproved(program)
 	for name, expected := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			u := newUser(t)
+			if _, isFollowed := outcomes["Wrapped"+name]; expected.refusal+expected.unproved != "" && !isFollowed {
+				t.Error("no receiver follows the advice")
+			}
 			switch {
+			case expected.unproved != "":
 			case expected.refusal != "":
 				u.fails(expected.refusal+": store plain data, or wrap it", coldStep(u, name, 0))
 			case expected.warning != "":
@@ -95,8 +114,32 @@ func TestTypesOfLibraries(t *testing.T) {
 				}
 			default:
 				u.compareSteps(oracle[name], func(i int) tasks.Task { return coldStep(u, name, i) })
+				warm := newUser(t)
+				warm.program = program
+				warm.compareSteps(oracle[name], func(i int) tasks.Task {
+					warm.fails("declined", warm.task(name+".Fail", i))
+					return warm.task(name+".Step", i)
+				})
 			}
 		})
+	}
+}
+
+// checkUnproved checks that the first deployment of a program names exactly the unproved modules, and the second one none.
+func (u *user) checkUnproved(program *tasks.Program) {
+	var want []string
+	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
+		if module := outcomes[name].unproved; module != "" {
+			want = append(want, name+".V: farm copies private fields of the module "+module+",")
+		}
+	}
+	for _, want := range [][]string{want, nil} {
+		info, err := shared.client.Deploy(u.Context(), tasks.Deployment{Pattern: u.ns.Name() + "-*", Program: program})
+		u.must(err)
+		got := slices.DeleteFunc(info.Warnings, func(text string) bool { return !strings.Contains(text, "module") })
+		if !slices.EqualFunc(got, want, strings.HasPrefix) {
+			u.Errorf("the deployment warns %q, want %q", got, want)
+		}
 	}
 }
 

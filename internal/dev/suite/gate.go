@@ -63,12 +63,14 @@ var gateChoices = map[string]choice{
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
 	}},
-	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
-	"farm/examples/billing":       {except: []string{"TestProduction"}},
-	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
-	"farm/internal/front/jupyter": {only: []string{"TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors"}},
+	"farm/examples/accounts":                {except: []string{"TestTenThousandAccounts"}},
+	"farm/examples/billing":                 {except: []string{"TestProduction"}},
+	"farm/internal/front/httpapi":           {only: []string{"TestInterfacesAgree", "TestRoutes"}},
+	"farm/internal/front/jupyter":           {only: []string{"TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors"}},
+	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},
 	"farm/internal/run/program/gobuild": {only: []string{
 		"TestCheckCall", "TestErrorsNameTheUsersCode", "TestProgramsGetTheRuntimeInsteadOfTheLibrary", "TestSameSourceGivesSameBytes",
+		"TestStoredTypesStayLinked",
 	}},
 	"farm/internal/run/sandbox": {except: []string{
 		"TestKernelOfRHEL9", "TestOldestKernel", "TestOldKernelWithoutTheSandbox", "TestRulesHoldInThePackagedService",

@@ -9,6 +9,7 @@ require (
 	github.com/axiomhq/hyperloglog v0.2.6
 	github.com/bits-and-blooms/bitset v1.30.0
 	github.com/bits-and-blooms/bloom/v3 v3.7.2
+	github.com/cockroachdb/apd/v3 v3.2.3
 	github.com/deckarep/golang-set/v2 v2.7.0
 	github.com/elliotchance/orderedmap/v2 v2.2.0
 	github.com/emirpasic/gods v1.18.1
@@ -16,6 +17,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/hashicorp/golang-lru/v2 v2.0.7
 	github.com/holiman/uint256 v1.3.2
+	github.com/looplab/fsm v1.0.3
 	github.com/oklog/ulid/v2 v2.1.2
 	github.com/paulmach/orb v0.11.1
 	github.com/quagmt/udecimal v1.13.0

@@ -3,6 +3,7 @@
 package model
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/axiomhq/hyperloglog"
 	"github.com/bits-and-blooms/bitset"
 	"github.com/bits-and-blooms/bloom/v3"
+	"github.com/cockroachdb/apd/v3"
 	mapset "github.com/deckarep/golang-set/v2"
 	"github.com/elliotchance/orderedmap/v2"
 	"github.com/emirpasic/gods/lists/doublylinkedlist"
@@ -23,6 +25,7 @@ import (
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/holiman/uint256"
+	"github.com/looplab/fsm"
 	"github.com/oklog/ulid/v2"
 	"github.com/paulmach/orb"
 	"github.com/quagmt/udecimal"
@@ -149,6 +152,29 @@ func (v *Version) Step(int) string {
 	return v.V.String()
 }
 
+type Constraints struct{ V []*semver.Constraints }
+
+func (c *Constraints) Step(i int) string {
+	c.V = append(c.V, must(semver.NewConstraint(fmt.Sprintf("^1.%d || >=3.0.0-0", i))))
+	return fmt.Sprint(c.V, c.V[0].Check(semver.New(uint64(i), 2, 0, "", "")))
+}
+
+// BigInt marks a negative number with a pointer to a package-level variable.
+type BigInt struct{ V apd.BigInt }
+
+func (b *BigInt) Step(int) string { return b.V.Sub(&b.V, apd.NewBigInt(500)).String() }
+
+var doorEvents = fsm.Events{{Name: "push", Src: []string{"shut"}, Dst: "open"}, {Name: "push", Src: []string{"open"}, Dst: "shut"}}
+
+type Machine struct{ V *fsm.FSM }
+
+func (m *Machine) Step(i int) string {
+	if i == 0 {
+		m.V = fsm.NewFSM("shut", doorEvents, nil)
+	}
+	return fmt.Sprint(m.V.Event(context.Background(), "push"), m.V.Current())
+}
+
 type Set struct{ V mapset.Set[string] }
 
 func (s *Set) Step(i int) string {
@@ -178,13 +204,16 @@ func (l *LinkedList) Step(i int) string {
 	return fmt.Sprintf("%#v", l.V.Values())
 }
 
-type SortedMap struct{ V tidwall.Map[int, string] }
+// Snapshot tells the nodes of two trees apart by a counter of its process.
+type Snapshot struct{ V, Before *tidwall.Map[int, int] }
 
-func (m *SortedMap) Step(i int) string {
-	for n := range 100 {
-		m.V.Set(4*n+i, "x")
+func (s *Snapshot) Step(i int) string {
+	if i == 0 {
+		s.V = new(tidwall.Map[int, int])
 	}
-	return fmt.Sprint(m.V.Len(), m.V.Keys()[:6])
+	s.Before = s.V.Copy()
+	s.V.Set(0, i)
+	return fmt.Sprint(s.V.Values(), s.Before.Values())
 }
 
 type Geometry struct{ V orb.Collection }

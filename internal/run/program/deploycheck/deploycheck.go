@@ -31,7 +31,7 @@ func Compare(present, next *schema.Description) Verdict {
 		present = &schema.Description{}
 	}
 	d, before := join(next, present)
-	var v Verdict
+	v := Verdict{Warnings: newLibraryWarnings(d, before)}
 	for _, old := range before {
 		v.compareStruct(d, old, successor(old, before, d.Structs))
 		v.Changed = append(v.Changed, changedMethods(d, old, structNamed(d.Structs, old.Name))...)

@@ -10,7 +10,7 @@ import (
 // The procedures of the manual.
 const (
 	remedyReplace = "keep the old field, add a field with the new type, and move the value at the start of each method"
-	remedyWrap    = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary"
+	remedyWrap    = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, in a field with the tag `farm:\"binary\"`"
 )
 
 // comparison relates the old types of one receiver or method to the new ones.
@@ -23,6 +23,7 @@ type comparison struct {
 	remembered map[formerKey]bool
 	refusals   []string
 	warnings   []string
+	upgraded   []libraryUse // that have a warning
 }
 
 // pair has an old type and the type that must hold its values.
@@ -36,6 +37,7 @@ type step struct {
 	pair
 	path       string
 	isReceiver bool
+	library    libraryUse // around the pair
 }
 
 func newComparison(d *schema.Description) *comparison {
@@ -57,7 +59,7 @@ func (c *comparison) run(first step) {
 	for c.queue = []step{first}; len(c.queue) > 0; c.queue = c.queue[1:] {
 		if s := c.queue[0]; !c.seen[s.pair] {
 			c.seen[s.pair] = true
-			c.compare(s)
+			c.compareWithLibraries(s)
 		}
 	}
 }
@@ -67,6 +69,9 @@ func (c *comparison) enqueue(path string, old, now schema.Ref, inKey bool) {
 }
 
 func (c *comparison) compare(s step) {
+	if c.compareMessages(s) {
+		return
+	}
 	old, now := c.Types[s.old], c.Types[s.now]
 	if !isVersion(old, now) {
 		c.refuseType(s.path, old, now)
@@ -151,9 +156,11 @@ func (c *comparison) compareHeld(s step) {
 		old := c.Types[c.named(held)]
 		path := s.path + ".(" + c.Types[held].Text + ")"
 		switch now, exists := successors[old.ID]; {
+		case isOneofWrapper(old) && c.Types[s.old].Std:
 		case !exists:
 			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
-				"keep the type with its name and its methods. If no object holds it, force the change")
+				"keep the type with its name and its methods, and an import of its package. "+
+				"An instance of a generic type also needs a line such as var _ = Changed[int]{}. If no object holds it, force the change")
 		case c.named(held) == held && c.named(now) != now:
 			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
 		default:
