@@ -84,6 +84,10 @@ linters:
       # A test checks the effect of a call, so it also notices an ignored error.
       - path: _test\.go
         linters: [errcheck]
+      # Tests keep the deprecated names of the library working. Benchmarks and chaos tests use them too, so that they do
+      # the same work as in earlier releases.
+      - path: (_test\.go$|^tasks/taskstest/conform/|^bench/|^chaos/)
+        text: SA1019.* is deprecated. (Use|Pass the results of) \[
       # The codec's tests have fields that only reflection looks at.
       - path: namespace/value/.*_test\.go
         linters: [unused]

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"regexp"
-	"strings"
 
 	"farm/internal/credential"
 	"farm/tasks"
@@ -69,7 +68,7 @@ type throughLibrary struct{ namedJobs }
 func (throughLibrary) start(_ context.Context, j *clientJob) error { return j.spawnOrder() }
 
 func (o clientOrder) runWithLibrary(ctx context.Context) error {
-	c, err := tasks.Options{Timeout: patience}.Dial(ctx, strings.Split(os.Getenv("FARM_ADDR"), ",")...)
+	c, err := tasks.Options{Timeout: patience}.Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request, d downloa
 func (s *Server) beginDownload(ctx context.Context, v *visit) (*tasks.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	job, err := v.client.Job(ctx, v.arg("id"))
+	job, err := v.client.JobHandle(v.arg("id")).Get(ctx)
 	switch {
 	case err != nil:
 		return nil, err

@@ -189,7 +189,7 @@ type failedInput struct {
 
 func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailures, error) {
 	list := &jobFailures{}
-	for f, err := range c.Failures(ctx, job) {
+	for f, err := range c.JobHandle(job).Failures(ctx) {
 		if errors.Is(err, tasks.ErrIncomplete) { // the page says so at its top
 			break
 		}
@@ -235,12 +235,12 @@ func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor stri
 }
 
 func retryJob(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.RetryJob(ctx, v.arg("id"))
+	_, err = v.client.JobHandle(v.arg("id")).Retry(ctx)
 	return address("job", "id", v.arg("id")), "The failed inputs run again.", err
 }
 
 func cancelJob(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.CancelJob(ctx, v.arg("id"))
+	_, err = v.client.JobHandle(v.arg("id")).Cancel(ctx)
 	return address("job", "id", v.arg("id")), "The unfinished tasks of the job are cancelled.", err
 }
 

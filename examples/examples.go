@@ -1,4 +1,4 @@
-// Package examples contains the examples that need only the farm command, for "farm example". Its
+// Package examples contains the examples that need no checkout of farm, for "farm example". Its
 // tests run all examples and pages like a reader.
 package examples
 
@@ -15,6 +15,8 @@ import "embed"
 //go:embed regression/run.sh
 //go:embed heat/strip.go heat/run.sh
 //go:embed descent/model.go descent/trainer.go descent/shard.go descent/run.sh
+//go:embed stencil/run.sh stencil/strip/strip.go
+//go:embed accounts/bank/bank.go
 var Files embed.FS
 
 // Example describes a folder of Files.
@@ -35,4 +37,6 @@ var All = []Example{
 	{"regression", "matrices of gonum in a namespace", "sh run.sh"},
 	{"heat", "namespaces that exchange messages, as with MPI", "sh run.sh"},
 	{"descent", "shared parameters, a barrier and a reduction", "sh run.sh"},
+	{"stencil", "a compiled program with methods and messages; needs Go", "sh run.sh"},
+	{"accounts", "a deployed service; needs Go", "farm deploy --ns 'acct-*=Account' ./bank && farm call acct-7 Account.Deposit 100"},
 }

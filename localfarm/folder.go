@@ -14,16 +14,16 @@ import (
 
 	"farm/internal/base/net/ports"
 	"farm/internal/base/sys/durable"
-	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/base/sys/owner"
 )
 
 // Errors of Start and Attach.
 var (
 	// ErrInUse is returned if another process runs a farm in the folder.
-	ErrInUse = errors.New("another farm is running in this folder")
+	ErrInUse = localdir.ErrInUse
 	// ErrNotRunning is returned if no process runs a farm in the folder.
-	ErrNotRunning = errors.New("no farm is running in this folder")
+	ErrNotRunning = localdir.ErrNotRunning
 	// ErrNodes is returned if the folder contains a farm with another number of nodes.
 	ErrNodes = errors.New("wrong number of nodes")
 	// ErrPort is returned if another process uses a port of this farm.
@@ -35,17 +35,6 @@ type NodeAddresses struct {
 	ID   string `json:"id"`
 	Raft string `json:"raft"`
 	API  string `json:"api"`
-}
-
-// clusterFile is the content of cluster.json.
-type clusterFile struct {
-	Addrs []string `json:"addrs"`
-	PIDs  []int    `json:"pids"`
-	HTTP  []string `json:"http"`
-
-	Lacks map[string]string `json:"lacks,omitempty"`
-	Gated bool              `json:"gated,omitempty"`
-	Host  string            `json:"host,omitempty"`
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
@@ -79,41 +68,6 @@ var ownNames = regexp.MustCompile(`^(\.gitignore|lock|users|secret|running|(node
 // keepOwner gives the files that root has written to the owner of the folder.
 func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.MatchString) }
 
-// lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
-// already locked.
-func lockFile(path string, how filelock.Mode) (*os.File, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	// If root cannot give the file away, it can still use the lock.
-	_ = owner.Of(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
-	if err := filelock.Try(f, how); err != nil {
-		unlock(f)
-		if errors.Is(err, filelock.ErrHeld) {
-			return nil, ErrInUse
-		}
-		return nil, err
-	}
-	return f, nil
-}
-
-// unlock releases a lock. Closing the file cannot lose data, because nothing was written.
-func unlock(f *os.File) { _ = f.Close() }
-
-// waitLock is like lockFile, but waits for the lock until ctx ends.
-func waitLock(ctx context.Context, path string, how filelock.Mode) (*os.File, error) {
-	for {
-		f, err := lockFile(path, how)
-		if !errors.Is(err, ErrInUse) {
-			return f, err
-		}
-		if err := sleep(ctx, pollInterval); err != nil {
-			return nil, err
-		}
-	}
-}
-
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -138,39 +92,16 @@ type Attachment struct {
 }
 
 // Release ends the use of the farm.
-func (a *Attachment) Release() { unlock(a.users) }
+func (a *Attachment) Release() { localdir.Unlock(a.users) }
 
 // Attach returns access to the farm that another process runs in dir. If the farm is
 // starting, Attach waits. It returns ErrNotRunning if there is none.
 func Attach(ctx context.Context, dir string) (*Attachment, error) {
-	for {
-		if _, err := os.Stat(filepath.Join(dir, "lock")); errors.Is(err, fs.ErrNotExist) {
-			return nil, ErrNotRunning
-		}
-		// A process that stops its farm holds this lock exclusively.
-		users, err := waitLock(ctx, filepath.Join(dir, "users"), filelock.Shared)
-		if err != nil {
-			return nil, err
-		}
-		lock, err := lockFile(filepath.Join(dir, "lock"), filelock.Shared)
-		if err == nil {
-			unlock(lock)
-			unlock(users)
-			return nil, ErrNotRunning
-		}
-		if !errors.Is(err, ErrInUse) {
-			unlock(users)
-			return nil, err
-		}
-		var r clusterFile
-		if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err == nil && len(r.Addrs) > 0 {
-			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, Gated: r.Gated, Host: r.Host, users: users}, nil
-		}
-		unlock(users)
-		if err := sleep(ctx, pollInterval); err != nil {
-			return nil, err
-		}
+	r, users, err := localdir.Attach(ctx, dir)
+	if err != nil {
+		return nil, err
 	}
+	return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, Gated: r.Gated, Host: r.Host, users: users}, nil
 }
 
 // loadNodes returns the nodes of the folder and reserves their ports. The first call

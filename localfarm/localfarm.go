@@ -20,6 +20,7 @@ import (
 
 	"farm/internal/base/net/ports"
 	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/base/sys/platform"
 	"farm/internal/base/sys/timerslack"
 	"farm/internal/credential"
@@ -193,7 +194,7 @@ func (c *Cluster) openFolder(base int) error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = lockFile(c.path("lock"), filelock.Exclusive); err != nil {
+	if c.lock, err = localdir.Lock(c.path("lock"), filelock.Exclusive); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
@@ -204,7 +205,7 @@ func (c *Cluster) openFolder(base int) error {
 	}
 	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, base, c.opt.AnyPorts, &c.ports); err != nil {
 		err = errors.Join(err, keepOwner(c.opt.Dir))
-		unlock(c.lock)
+		localdir.Unlock(c.lock)
 	}
 	c.procs = make([]*nodeProcess, len(c.nodes))
 	return err
@@ -251,7 +252,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
-	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
+	r := localdir.Running{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
 	r.Host, _ = os.Hostname() // only a message needs it
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
@@ -534,7 +535,7 @@ func (c *Cluster) Resume(i int) error { return c.process(i).signal(syscall.SIGCO
 
 // WaitUnused waits until no other process uses the farm. New users must wait until Stop.
 func (c *Cluster) WaitUnused(ctx context.Context) error {
-	f, err := waitLock(ctx, c.path("users"), filelock.Exclusive)
+	f, err := localdir.WaitLock(ctx, c.path("users"), filelock.Exclusive)
 	if err != nil {
 		return err
 	}
@@ -578,8 +579,8 @@ func (c *Cluster) Stop() error {
 	}
 	c.ports.Release()
 	owned := keepOwner(c.opt.Dir)
-	unlock(c.lock)
-	unlock(c.users)
+	localdir.Unlock(c.lock)
+	localdir.Unlock(c.users)
 	return errors.Join(errors.Join(errs...), owned)
 }
 

@@ -49,6 +49,8 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 // ConfirmBackup tells the farm that its backup of the time taken is stored completely. The metric
 // farm_backup_age_seconds counts from that time. Package backup makes this call itself. The error is
 // ErrInvalid below feature level 3.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}, false); err != nil {
 		return fmt.Errorf("confirm a backup: %w", err)

@@ -51,7 +51,7 @@ type Client struct {
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one
 // node is enough, because the client learns the addresses of the others. Dial returns when a node
-// has accepted the connection.
+// has accepted the connection. [Connect] finds the addresses by itself.
 //
 // Errors: ErrInvalid if no address is a valid host:port, ErrUnavailable if no node answered,
 // ErrTimeout if the deadline of ctx passed, ErrDenied if the token is missing or wrong.

@@ -26,9 +26,9 @@ type Handler[In, Out any] struct {
 	inspectsResults bool // JSON can lose a part of an Out
 }
 
-// Declare returns the declaration of a handler. Its name follows the rules of [Handle]. The options apply to each task
-// that the declaration creates, but not to tasks that name the handler in another way, such as "farm submit". For a
-// handler without an input or a result, use the type struct{}.
+// Declare returns the declaration of a handler. Its name has 1 to 128 letters, digits, '.', '_' and '-', and starts with neither
+// '.' nor '-'. The options apply to each task that the declaration creates, but not to tasks that name the handler in another
+// way, such as "farm submit". For a handler without an input or a result, use the type struct{}.
 //
 // Input and result travel as JSON. Declare panics if JSON cannot carry a part of In, such as an unexported field
 // without the tag `json:"-"`. It also panics if the name is invalid, or if the options have an ID, a Handler or an Input.
@@ -80,9 +80,13 @@ func (t Task) with(options Task) Task {
 	return t
 }
 
-// Handle registers fn as the handler, like the function [Handle]. But an attempt fails if its input has a field that
+// Handle registers fn as the handler, and panics if m already has its name. An attempt fails if its input has a field that
 // In lacks, so that fn never gets only a part of an input.
 //
+// A handler can run more than once for a task, because a worker can be lost before it reports the result. So its effects
+// outside farm must tolerate a repetition; Attempt.Task identifies the task.
+//
+// In a result, an error without exported fields is its text, and text that is not valid UTF-8 fails the task.
 // If JSON drops a part of the result that is not zero, the task succeeds with a warning in its log. See also [Handler.Decode].
 func (h Handler[In, Out]) Handle(m *Mux, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
 	handler := newHandler(h.name, fn, true)

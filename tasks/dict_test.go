@@ -87,12 +87,3 @@ func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply
 	}
 	return fake.Default(n, st, c)
 }
-
-// DictFarm starts a dictFarm for the examples, which are in another package.
-func DictFarm() (addr string, stop func()) {
-	n := fake.New(newDictFarm().answer)
-	if err := n.Listen(fake.AnyPort); err != nil {
-		panic(err)
-	}
-	return n.Addr, n.Stop
-}

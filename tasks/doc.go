@@ -1,47 +1,55 @@
-// Package tasks is the Go client of farm. It runs your functions as durable tasks, whose result, state and
-// subtasks commit together.
+// Package tasks is the Go client of farm. It computes in contexts, calls deployed objects, and runs your functions as a task
+// queue. In each case, the result, the state and the subtasks of a task commit together.
 //
-// Declare a handler and a variable:
+// Start "farm dev" in your folder, or set FARM_ADDR. Then share one [Client] between all goroutines:
 //
-//	var Book = tasks.Declare[Payment, int]("book", tasks.Task{Retries: 3})
-//	var Paid = tasks.DeclareVar[int]("paid")
+//	c, err := tasks.Connect(ctx)
 //
-//	func book(ctx context.Context, p Payment) (int, error) {
-//		account := tasks.FromContext(ctx).Tx(ctx).Namespace(p.Customer)
-//		sum, err := Paid.Get(ctx, account)
-//		if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-//			return 0, err
-//		}
-//		return sum + p.Cents, Paid.Set(ctx, account, sum+p.Cents)
-//	}
+// # Contexts
 //
-// Serve the handler in one program, and call it from any:
+// A context is a namespace with variables, in which Go code runs. A [View] is a group of them, and a [Var] reads and writes
+// a variable:
 //
-//	c, err := tasks.Dial(ctx, "127.0.0.1:7401") // any node
+//	var Xs = tasks.DeclareVar[[]int]("xs")
+//	var Sum = tasks.DeclareVar[int]("sum")
+//
+//	view, err := c.Select(ctx, "c{0..3}")
+//	err = Xs.Scatter(ctx, view, numbers)
+//	_, err = view.Exec(ctx, "sum := 0; for _, x := range xs { sum += x }")
+//	sums, err := Sum.Pull(ctx, view)
+//
+// [Client.Build] compiles your own package instead, and [CallEach] calls a [Program.Method] in each context.
+// [Client.Update] changes several variables in one transaction.
+//
+// # Objects
+//
+// After "farm deploy --ns 'acct-*=Account' ./bank", each of these namespaces is one bank.Account. [Method1] declares
+// a method with one parameter, by the types of its receiver, parameter and result:
+//
+//	var Deposit = tasks.Method1[bank.Account, int, int]((*bank.Account).Deposit, tasks.Task{})
+//
+//	money, err := Deposit("acct-7", 100).Call(ctx, c)
+//
+// The methods themselves use package [farm] for messages and timers.
+//
+// # Handlers
+//
+// A handler is a function of your own process. [Declare] gives it a name, types and the options of a [Task]:
+//
+//	var Resize = tasks.Declare[Picture, Thumb]("resize", tasks.Task{Retries: 3})
+//
 //	mux := tasks.NewMux()
-//	Book.Handle(mux, book)
+//	Resize.Handle(mux, func(ctx context.Context, p Picture) (Thumb, error) { … })
 //	go c.Serve(ctx, mux, tasks.WorkerOptions{})
 //
-//	sum, err := Book.Call(ctx, c, Payment{Customer: "ann", Cents: 990})
+//	thumb, err := Resize.Call(ctx, c, picture) // Submit does not wait
 //
-// # The names that most programs need
+// [FromContext] gives a handler its transaction and its subtasks, and [Client.Schedule] submits a task again and again.
+// Package [farm/tasks/taskstest] runs handlers in a unit test, with a clock that the test moves.
 //
-//   - [Dial] connects to a farm, and [Client.Serve] runs handlers.
-//   - [Declare] returns a [Handler], which registers, submits and calls. [Task] has the options.
-//   - [DeclareVar] returns a [Var]. [Client.Update] changes variables outside a handler.
-//   - [FromContext] returns the [Attempt] of a handler, with its transaction, its subtasks and the farm's time.
-//   - A handler returns [WaitForChange] to wait for its state or a time, and [DoNotRetry] to fail for good.
-//   - [Client.Schedule] submits a task again and again.
+// # Jobs
 //
-// Package [farm/tasks/taskstest] runs all of this in a unit test, with a clock that the test moves.
-//
-// # Other work than handlers
-//
-//   - [Client.Run] executes Go source, a program or a command, and waits for it. [Client.Submit] does not wait.
-//   - [Client.Map] calls a function with each of many inputs.
-//   - [Client.Build] compiles a Go package for [Task].Program and [Map].Program, and [Map].Command
-//     runs a command line for each input. [MapRun.ResultsWith] writes their files into a folder.
-//   - [Client.Namespace] gives access to one namespace, and [Client.Select] to several at once.
+// [Client.Map] runs a function or a command for each of many inputs. A [JobHandle] reads, cancels or retries that job.
 //
 // # Failures
 //
@@ -53,10 +61,4 @@
 // A call ends when its answer arrives, when its context ends, or with [ErrUnavailable] when no node
 // has answered for [Options].Timeout. In the last two cases the farm may have executed the request
 // or not. To find out, submit the task again with the same ID: the farm returns the existing task.
-//
-// # Performance
-//
-// Share one [Client] between all goroutines. It sends all calls over one connection, and many
-// waiting calls in one message. So many calls at the same time are much faster than one after the
-// other.
 package tasks

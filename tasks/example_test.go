@@ -9,118 +9,97 @@ import (
 	"farm/tasks"
 )
 
-// dial connects an example to a farm.
-func dial() (c *tasks.Client, stop func()) {
-	addr, stopFarm := tasks.DictFarm()
-	c, err := tasks.Dial(context.Background(), addr)
-	if err != nil {
+// One declaration gives a variable its name and its type, in any namespace.
+func ExampleDeclareVar() {
+	lastOrder := tasks.DeclareVar[order]("lastOrder")
+	ctx := context.Background()
+	farm, c := withoutWorkers()
+	defer farm.Close()
+
+	if err := lastOrder.Set(ctx, c.Namespace("ann"), order{Item: "apple", Count: 3}); err != nil {
 		log.Fatal(err)
 	}
-	return c, func() { c.Close(); stopFarm() }
+	fmt.Println(lastOrder.Get(ctx, c.Namespace("ann")))
+	// Output: {apple 3} <nil>
 }
 
-// A program sets a variable, a cell uses it, and the program reads it again.
-func ExampleNamespace() {
+// Scatter divides a slice among four namespaces. Pull returns the parts, and Gather joins them.
+func ExampleVar_Scatter() {
+	xs := tasks.DeclareVar[[]int]("xs")
 	ctx := context.Background()
-	c, stop := dial()
-	defer stop()
+	farm, c := withoutWorkers()
+	defer farm.Close()
 
-	n := c.Namespace("alice")
-	if err := n.Set(ctx, "xs", []int{2, 3, 5}); err != nil {
-		log.Fatal(err)
-	}
-	info, err := n.Exec(ctx, "len(xs)")
+	view, err := c.Select(ctx, "c{0..3}")
 	if err != nil {
 		log.Fatal(err)
 	}
-	var xs []int
-	err = n.Get(ctx, "xs", &xs)
-	fmt.Println(string(info.Value), xs, err)
-	// Output: 3 [2 3 5] <nil>
-}
-
-// Scatter distributes a slice over four namespaces, and Exec uses the parts.
-func ExampleScatter() {
-	ctx := context.Background()
-	c, stop := dial()
-	defer stop()
-
-	v, err := c.Select(ctx, "c{0..3}")
-	if err != nil {
+	if err := xs.Scatter(ctx, view, []int{2, 3, 5, 7, 11, 13}); err != nil {
 		log.Fatal(err)
 	}
-	if err := tasks.Scatter(ctx, v, "xs", []int{2, 3, 5, 7, 11, 13}); err != nil {
-		log.Fatal(err)
-	}
-	ran, err := v.Exec(ctx, "len(xs)")
-	if err != nil {
-		log.Fatal(err)
-	}
-	for i, name := range v.Names() {
-		fmt.Println(name, "has", string(ran[i].Value))
-	}
+	fmt.Println(xs.Pull(ctx, view))
+	fmt.Println(xs.Gather(ctx, view))
 	// Output:
-	// c0 has 2
-	// c1 has 2
-	// c2 has 1
-	// c3 has 1
+	// [[2 3] [5 7] [11] [13]] <nil>
+	// [2 3 5 7 11 13] <nil>
 }
 
-// Gather returns the elements in their order, however the view selects the namespaces.
-func ExampleGather() {
-	ctx := context.Background()
-	c, stop := dial()
-	defer stop()
-
-	if err := tasks.Scatter(ctx, c.View("c0", "c1", "c2"), "words", []string{"a", "stitch", "in", "time"}); err != nil {
-		log.Fatal(err)
-	}
-	v, err := c.Select(ctx, "c*")
-	if err != nil {
-		log.Fatal(err)
-	}
-	words, err := tasks.Gather[string](ctx, v, "words")
-	fmt.Println(words, err)
-	// Output: [a stitch in time] <nil>
-}
-
-// Push sets a variable in each namespace of a view, and Pull reads it from each.
-func ExamplePull() {
-	ctx := context.Background()
-	c, stop := dial()
-	defer stop()
-
-	v := c.View("left", "right")
-	if err := v.Push(ctx, "limit", 10); err != nil {
-		log.Fatal(err)
-	}
-	if err := c.Namespace("right").Set(ctx, "limit", 20); err != nil {
-		log.Fatal(err)
-	}
-	limits, err := tasks.Pull[int](ctx, v, "limit")
-	fmt.Println(limits, err)
-	// Output: [10 20] <nil>
-}
-
-// A view continues after a failure. The error names each namespace that failed.
+// The error of a view names each namespace that has failed.
 func ExampleViewError() {
+	limit := tasks.DeclareVar[int]("limit")
 	ctx := context.Background()
-	c, stop := dial()
-	defer stop()
+	farm, c := withoutWorkers()
+	defer farm.Close()
 
-	v := c.View("a", "b", "c")
-	if err := c.View("a", "c").Push(ctx, "xs", []int{1, 2}); err != nil {
+	if err := limit.Push(ctx, c.View("a", "c"), 10); err != nil {
 		log.Fatal(err)
 	}
-	ran, err := v.Exec(ctx, "len(xs)")
-	var failed *tasks.ViewError
-	if errors.As(err, &failed) {
+	_, err := limit.Pull(ctx, c.View("a", "b", "c"))
+	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
 		for _, f := range failed.Failed {
-			fmt.Println("failed:", f)
+			fmt.Println(f.Namespace, errors.Is(f, tasks.ErrNotFound))
 		}
 	}
-	fmt.Println("c:", string(ran[2].Value))
-	// Output:
-	// failed: b: compile: undefined: xs
-	// c: 2
+	// Output: b true
+}
+
+// Each of four contexts adds up its part of a list. The example needs a running farm.
+func ExampleView_Exec() {
+	xs, sum := tasks.DeclareVar[[]int]("xs"), tasks.DeclareVar[int]("sum")
+	ctx := context.Background()
+	c, err := tasks.Connect(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	view := c.View("c0", "c1", "c2", "c3")
+	if err := xs.Scatter(ctx, view, []int{2, 3, 5, 7, 11, 13}); err != nil {
+		log.Fatal(err)
+	}
+	if _, err := view.Exec(ctx, "sum := 0; for _, x := range xs { sum += x }"); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(sum.Pull(ctx, view))
+}
+
+// Purse stands for a type of the deployed package.
+type Purse struct{ Money int }
+
+func (p *Purse) Deposit(n int) int {
+	p.Money += n
+	return p.Money
+}
+
+// The example needs a farm with a deployment for 'purse-*=Purse'. Because of the ID, a second run deposits nothing.
+func ExampleMethod1() {
+	deposit := tasks.Method1[Purse, int, int]((*Purse).Deposit, tasks.Task{})
+	ctx := context.Background()
+	c, err := tasks.Connect(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	fmt.Println(deposit("purse-7", 50).With(tasks.Task{ID: "wage-17"}).Call(ctx, c))
 }

@@ -69,26 +69,6 @@ func OnLastFailure(fn func(ctx context.Context, input json.RawMessage, err error
 	return func(h *handler) { h.lastFailure = fn }
 }
 
-// HandleFunc registers a handler without a result. It is otherwise like Handle.
-func HandleFunc[In any](m *Mux, name string, fn func(ctx context.Context, in In) error, options ...HandlerOption) {
-	Handle(m, name, func(ctx context.Context, in In) (*struct{}, error) { return nil, fn(ctx, in) }, options...)
-}
-
-// Handle registers fn as the handler with the given name. Workers call it for tasks with that name.
-// Input and result travel as JSON. In a result, an error without exported fields is its text, and text that
-// is not valid UTF-8 fails the task. [Declare] lets the compiler check the name and the types.
-//
-//	tasks.Handle(mux, "resize", func(ctx context.Context, p Picture) (Thumb, error) { … })
-//
-// A name has 1 to 128 letters, digits, '.', '_' and '-', and starts with none of '.' and '-'.
-// Handle panics if the name is invalid or already in use.
-//
-// A handler can run more than once for a task, because a worker can be lost before it reports the
-// result. So its effects outside farm must tolerate a repetition; Attempt.Task identifies the task.
-func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
-	m.add(newHandler(name, fn, false), options)
-}
-
 // newHandler returns a handler that calls fn with the decoded input. strict is as for decodeInput.
 func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, error), strict bool) *handler {
 	h := &handler{name: name, resultType: typeName[Out]()}

@@ -13,13 +13,18 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// inMemory starts a farm in memory that serves the handlers. A real program uses tasks.Dial.
+// inMemory starts a farm in memory that serves the handlers. A real program uses tasks.Connect.
 func inMemory(mux *tasks.Mux) (farm *taskstest.Farm, c *tasks.Client) {
+	farm, c = withoutWorkers()
+	farm.Serve(mux, tasks.WorkerOptions{Slots: 2})
+	return farm, c
+}
+
+func withoutWorkers() (farm *taskstest.Farm, c *tasks.Client) {
 	farm, err := taskstest.Start()
 	if err != nil {
 		log.Fatal(err)
 	}
-	farm.Serve(mux, tasks.WorkerOptions{Slots: 2})
 	return farm, farm.Client()
 }
 
@@ -30,25 +35,12 @@ type order struct {
 
 type receipt struct{ Text string }
 
-// Any program can call a handler through the farm by its name.
-func ExampleHandle() {
-	mux := tasks.NewMux()
-	tasks.Handle(mux, "order", func(_ context.Context, o order) (receipt, error) {
-		return receipt{fmt.Sprintf("%d × %s", o.Count, o.Item)}, nil
-	})
-	farm, c := inMemory(mux)
-	defer farm.Close()
-
-	r, err := tasks.Call[receipt](context.Background(), c, "order", order{"apple", 3}, tasks.Task{})
-	fmt.Println(r.Text, err)
-	// Output: 3 × apple <nil>
-}
-
 // Serve is the last call in the main function of a worker. It returns when its context has ended
 // and the running handlers have finished.
 func ExampleClient_Serve() {
+	upper := tasks.Declare[string, string]("upper", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "upper", func(_ context.Context, s string) (string, error) { return strings.ToUpper(s), nil })
+	upper.Handle(mux, func(_ context.Context, s string) (string, error) { return strings.ToUpper(s), nil })
 	farm, err := taskstest.Start()
 	if err != nil {
 		log.Fatal(err)
@@ -59,7 +51,7 @@ func ExampleClient_Serve() {
 	served := make(chan error)
 	go func() { served <- farm.Client().Serve(ctx, mux, tasks.WorkerOptions{Slots: 8}) }()
 
-	s, err := tasks.Call[string](context.Background(), farm.Client(), "upper", "hello", tasks.Task{})
+	s, err := upper.Call(context.Background(), farm.Client(), "hello")
 	fmt.Println(s, err)
 	stop()
 	fmt.Println(<-served)
@@ -69,36 +61,42 @@ func ExampleClient_Serve() {
 }
 
 // A program that knows the ID of a task can read its result at any time.
-func ExampleResult() {
+func ExampleHandler_Result() {
+	double := tasks.Declare[int, int]("double", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "double", func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	double.Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
 	ctx := context.Background()
-	if _, err := tasks.Submit(ctx, c, "double", 21, tasks.Task{ID: "answer"}); err != nil {
+	if _, err := double.With(tasks.Task{ID: "answer"}).Submit(ctx, c, 21); err != nil {
 		log.Fatal(err)
 	}
-	n, err := tasks.Result[int](ctx, c, "answer")
+	n, err := double.Result(ctx, c, "answer")
 	fmt.Println(n, err)
 	// Output: 42 <nil>
 }
 
-// SubmitMany submits many calls at once. Because of the ID, a repetition of this call creates no
+// SubmitMany submits many calls at once. Because of the IDs, a repetition of this call creates no
 // further tasks.
-func ExampleSubmitMany() {
+func ExampleClient_SubmitMany() {
+	square := tasks.Declare[int, int]("square", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "square", func(_ context.Context, n int) (int, error) { return n * n, nil })
+	square.Handle(mux, func(_ context.Context, n int) (int, error) { return n * n, nil })
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
 	ctx := context.Background()
-	list, err := tasks.SubmitMany(ctx, c, "square", []int{1, 2, 3}, tasks.Task{ID: "monday"})
+	var calls []tasks.Task
+	for i, n := range []int{1, 2, 3} {
+		calls = append(calls, square.With(tasks.Task{ID: fmt.Sprint("monday-", i)}).Task(n))
+	}
+	list, err := c.SubmitMany(ctx, calls)
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, h := range list {
-		n, err := tasks.Result[int](ctx, c, h.ID)
+		n, err := square.Result(ctx, c, h.ID)
 		fmt.Println(h.ID, n, err)
 	}
 	// Output:
@@ -109,8 +107,9 @@ func ExampleSubmitMany() {
 
 // farm retries a failed attempt while Retries are left. DoNotRetry fails the task at once.
 func ExampleDoNotRetry() {
+	charge := tasks.Declare[string, string]("charge", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "charge", func(ctx context.Context, card string) (string, error) {
+	charge.Handle(mux, func(ctx context.Context, card string) (string, error) {
 		if card == "stolen" {
 			return "", tasks.DoNotRetry(errors.New("the card is not accepted"))
 		}
@@ -123,8 +122,8 @@ func ExampleDoNotRetry() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	fmt.Println(tasks.Call[string](ctx, c, "charge", "good", tasks.Task{Retries: 5, Backoff: time.Millisecond}))
-	_, err := tasks.Call[string](ctx, c, "charge", "stolen", tasks.Task{Retries: 5})
+	fmt.Println(charge.With(tasks.Task{Retries: 5, Backoff: time.Millisecond}).Call(ctx, c, "good"))
+	_, err := charge.With(tasks.Task{Retries: 5}).Call(ctx, c, "stolen")
 	fmt.Println(err)
 	// Output:
 	// charged <nil>
@@ -157,8 +156,9 @@ func ExampleSnooze() {
 // A handler can read the number of its attempt, and report its progress to those who watch the
 // task.
 func ExampleFromContext() {
+	copyFiles := tasks.Declare[[]string, int]("copy", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "copy", func(ctx context.Context, files []string) (int, error) {
+	copyFiles.Handle(mux, func(ctx context.Context, files []string) (int, error) {
 		a := tasks.FromContext(ctx)
 		for i, f := range files {
 			a.Progress(int64(i), int64(len(files)), f)
@@ -170,7 +170,7 @@ func ExampleFromContext() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	h, err := tasks.Submit(ctx, c, "copy", []string{"a.txt", "b.txt"}, tasks.Task{})
+	h, err := copyFiles.Submit(ctx, c, []string{"a.txt", "b.txt"})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -189,6 +189,7 @@ func ExampleFromContext() {
 
 // Middleware wraps every handler, for example for logging, metrics or transactions.
 func ExampleMux_Use() {
+	negate := tasks.Declare[int, int]("negate", tasks.Task{})
 	mux := tasks.NewMux()
 	mux.Use(func(next tasks.HandlerFunc) tasks.HandlerFunc {
 		return func(ctx context.Context, in json.RawMessage) (json.RawMessage, error) {
@@ -197,11 +198,11 @@ func ExampleMux_Use() {
 			return out, err
 		}
 	})
-	tasks.Handle(mux, "negate", func(_ context.Context, n int) (int, error) { return -n, nil })
+	negate.Handle(mux, func(_ context.Context, n int) (int, error) { return -n, nil })
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
-	_, err := tasks.Call[int](context.Background(), c, "negate", 7, tasks.Task{})
+	_, err := negate.Call(context.Background(), c, 7)
 	fmt.Println(err)
 	// Output:
 	// negate(7) = -7, <nil>
@@ -211,8 +212,9 @@ func ExampleMux_Use() {
 // The handler promises a sign of life every 50 ms. Its first attempt is silent and fails, and farm
 // retries it.
 func ExampleStuckAfter() {
+	download := tasks.Declare[string, string]("download", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "download", func(ctx context.Context, _ string) (string, error) {
+	download.Handle(mux, func(ctx context.Context, _ string) (string, error) {
 		if tasks.FromContext(ctx).Number == 1 {
 			<-ctx.Done() // the server does not answer
 			return "", context.Cause(ctx)
@@ -222,7 +224,7 @@ func ExampleStuckAfter() {
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
-	s, err := tasks.Call[string](context.Background(), c, "download", "big.iso", tasks.Task{ID: "big", Retries: 1, Backoff: time.Millisecond})
+	s, err := download.With(tasks.Task{ID: "big", Retries: 1, Backoff: time.Millisecond}).Call(context.Background(), c, "big.iso")
 	fmt.Println(s, err)
 	i, _ := c.Get(context.Background(), "big")
 	fmt.Println(i.Causes[0])
@@ -233,9 +235,10 @@ func ExampleStuckAfter() {
 
 // Cancelling a task ends the context of its handler.
 func ExampleSubmitted_Cancel() {
+	wait := tasks.Declare[int, int]("wait", tasks.Task{})
 	mux := tasks.NewMux()
 	began := make(chan bool)
-	tasks.Handle(mux, "wait", func(ctx context.Context, _ int) (int, error) {
+	wait.Handle(mux, func(ctx context.Context, _ int) (int, error) {
 		close(began)
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
@@ -244,7 +247,7 @@ func ExampleSubmitted_Cancel() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	h, err := tasks.Submit(ctx, c, "wait", 1, tasks.Task{})
+	h, err := wait.Submit(ctx, c, 1)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -504,7 +504,7 @@ type Job struct {
 	FirstError string // ID of the first failed or cancelled task
 	Inputs     uint64 // number of inputs; 0 if an old version of farm received the tasks
 	Done       uint64 // number of inputs that have a result
-	Retries    uint64 // number of times that RetryJob has retried the job
+	Retries    uint64 // number of times that JobHandle.Retry has retried the job
 	Created    time.Time
 	Finished   time.Time
 	By         string // ID of the token that opened the job; empty in an open farm
@@ -537,7 +537,7 @@ type Job struct {
 	Running     uint64
 	Waiting     JobWait
 	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
-	// seen it, and says why. Client.Jobs and Client.WaitJob can lack Unseen.
+	// seen it, and says why. Client.Jobs and JobHandle.Wait can lack Unseen.
 	Folder, Unseen string
 	Attendance     Attendance
 	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or

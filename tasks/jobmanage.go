@@ -30,6 +30,8 @@ func newJobWait(w *api.JobWait) JobWait {
 }
 
 // WaitText returns a sentence that says why the job waits and what would help, or "".
+//
+// It serves farm's own tools, and other programs do not need it.
 func (j *Job) WaitText() string {
 	w, who := j.Waiting, "job "+j.ID
 	switch {
@@ -46,8 +48,10 @@ func (j *Job) WaitText() string {
 	return who + " waits for " + w.Text + "; " + w.Remedy
 }
 
-// InspectJob is like Job, but also fills StoredBytes, Running and Waiting. The farm counts its unfinished tasks for that. If it has
+// InspectJob is like JobHandle.Get, but also fills StoredBytes, Running and Waiting. The farm counts its unfinished tasks for that. If it has
 // more than 2,000, it reuses a count for up to a second for each 10,000 of them.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (c *Client) InspectJob(ctx context.Context, id string) (*Job, error) {
 	return jobOrError(c.farm.CallJob(ctx, "get", id, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id, Inspect: true}}}))
 }

@@ -38,6 +38,8 @@ func (s Straggler) String() string {
 }
 
 // Remedy returns a sentence that says what to do if the attempt hangs.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (s Straggler) Remedy() string { return s.remedy }
 
 // jobLists has the lists of a Job, which would otherwise not be comparable.
@@ -81,7 +83,7 @@ func (j *Job) Stragglers() []Straggler {
 }
 
 // Suspects returns the workers that may have spoiled the job, and the number of retries with which RaiseRetries and
-// RetryJob would finish it elsewhere. Suspects have only failures, while another worker has results or no failures. A job
+// JobHandle.Retry would finish it elsewhere. Suspects have only failures, while another worker has results or no failures. A job
 // has none without failed inputs, if it has had these retries, or if it runs cells, which need nothing of their machine.
 func (j *Job) Suspects() (workers []string, retries int) {
 	for _, w := range j.Workers() {
@@ -98,7 +100,7 @@ func (j *Job) Suspects() (workers []string, retries int) {
 }
 
 // RaiseRetries gives each input of an existing job at least n retries, from its next attempt on. A retry prefers another
-// worker. Inputs that have already failed run again only after RetryJob. Only the token that has opened the job can
+// worker. Inputs that have already failed run again only after JobHandle.Retry. Only the token that has opened the job can
 // call RaiseRetries, and it needs feature level 5.
 func (c *Client) RaiseRetries(ctx context.Context, id string, n int) (*Job, error) {
 	return jobOrError(c.farm.RaiseRetries(ctx, id, n))

@@ -11,7 +11,7 @@ import (
 // joinedTasks returns the tasks that have joined a finished job, except those that a retry has replaced.
 func (c *Client) joinedTasks(ctx context.Context, job record.Job) (joined []*api.Task, err error) {
 	failed := map[string]bool{}
-	for f, err := range c.Failures(ctx, job.Id) {
+	for f, err := range c.JobHandle(job.Id).Failures(ctx) {
 		switch {
 		case err == nil:
 			failed[f.Task] = true

@@ -287,8 +287,8 @@ func (r *MapRun) Preview(ctx context.Context) ([]string, error) {
 }
 
 // Submit hands the whole map over to the farm. After a nil error every input is in a durable task,
-// and the job no longer needs this program. Follow it with Client.WaitJob, and read its results
-// with Client.JobResults. If Submit fails, it cancels the job, except as Results describes. It never waits
+// and the job no longer needs this program. Follow it with JobHandle.Wait, and read its results
+// with JobHandle.Results. If Submit fails, it cancels the job, except as Results describes. It never waits
 // for a worker, from feature level 4 on. The error is ErrStopped if the job stops before it has all inputs.
 //
 // Submit does not see results, so Chunk 0 begins with small batches and lets them grow. While the

@@ -94,21 +94,15 @@ func (n *Namespace) SetJSONStrict(ctx context.Context, key string, value json.Ra
 	return n.setJSON(ctx, key, value, true)
 }
 
-// SetJSONOnce is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text
-// that names this change. Another call with the same request, key and value has no effect, even if the variable
-// has changed since, for as long as farm keeps the task of the first call.
-func (n *Namespace) SetJSONOnce(ctx context.Context, request, key string, value json.RawMessage) error {
-	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Id: n.changeID(request, key, value)})
-}
-
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
 // ID depends on the value.
 func (n *Namespace) changeID(request, key string, value json.RawMessage) string {
 	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sha256.Sum256(value))))
 }
 
-// SetJSONAs is like SetJSONOnce, but request stands for one change of the namespace: a later call with the same
-// request and another key or value returns ErrConflict. Below feature level 4, that call is a new change.
+// SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text that names this
+// change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
+// The same request with another key or value is ErrConflict, or a new change below feature level 4.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
 	q := &api.SetKey{Id: n.changeID(request, key, value)}
 	known, err := n.c.conn.Has(ctx, feature.Requests)
@@ -289,6 +283,8 @@ func (n *Namespace) Show(ctx context.Context) (*NamespaceInfo, error) {
 
 // Items returns the stored items of the namespace, with only the beginning of large variables.
 // Package farm/namespace can check a cell against them.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 	ns, err := n.storedItems(ctx)
 	if err != nil {
@@ -302,6 +298,8 @@ func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 }
 
 // ItemsWith is like Items, but has the whole values of some variables. Its errors are those of Export.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[string][]byte, error) {
 	c, err := n.readContents(ctx, func(key string) bool { return slices.Contains(variables, strings.TrimPrefix(key, "v/")) })
 	if err != nil {

@@ -47,6 +47,8 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 //
 // With stale, the node to which the client is connected answers, even without a leader. Only the
 // leader knows the State and Busy of workers.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (c *Client) PeekStatus(ctx context.Context, stale bool) (*Status, error) {
 	r, err := c.conn.Do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
 	if err != nil {

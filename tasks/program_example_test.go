@@ -2,21 +2,17 @@ package tasks_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
-	"strings"
-	"testing"
 
 	"farm/tasks"
-	"farm/tasks/taskstest"
 )
 
 // Each picture travels to a worker, which calls Thumb with its path. The files that Thumb creates arrive in thumbs.
 func ExampleClient_Build() {
 	ctx := context.Background()
-	c, err := tasks.Dial(ctx, "127.0.0.1:7401")
+	c, err := tasks.Connect(ctx)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -39,7 +35,7 @@ func ExampleClient_Build() {
 
 func ExampleCommandOutput() {
 	ctx := context.Background()
-	c, err := tasks.Dial(ctx, "127.0.0.1:7401")
+	c, err := tasks.Connect(ctx)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -55,24 +51,5 @@ func ExampleCommandOutput() {
 			return
 		}
 		os.Stdout.Write(output)
-	}
-}
-
-func TestHandlersAndFarmsInMemoryRefuseCommands(t *testing.T) {
-	farm := taskstest.New(t)
-	c, command := farm.Client(), tasks.Task{Command: []string{"true"}, Files: map[string][]byte{"a": nil}}
-	mux := tasks.NewMux()
-	tasks.Handle(mux, "start", func(ctx context.Context, _ int) (string, error) { return tasks.FromContext(ctx).Submit(command) })
-	farm.Serve(mux, tasks.WorkerOptions{})
-	if _, err := tasks.Call[string](t.Context(), c, "start", 0, tasks.Task{}); !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "cannot submit a command") {
-		t.Errorf("a handler: %v", err)
-	}
-	_, submitted := c.Submit(t.Context(), command)
-	_, scheduled := c.Schedule(t.Context(), tasks.Schedule{Name: "s", Spec: "@daily", Task: command})
-	_, mapped := c.Map(tasks.Map{Command: command.Command, InputFiles: tasks.InputIsPath}, tasks.Values([]string{"doc.go"})).Submit(t.Context())
-	for _, err := range []error{submitted, scheduled, mapped} {
-		if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "runs no commands") {
-			t.Errorf("a farm in memory: %v", err)
-		}
 	}
 }

@@ -30,8 +30,9 @@ func ExampleClient_SetQueue() {
 	}
 	fmt.Println(q.Name, q.Concurrency, q.Rate, q.KeyConcurrency, q.KeyRate)
 
+	send := tasks.Declare[string, struct{}]("send", tasks.Task{Queue: "mail"})
 	for _, domain := range []string{"example.org", "example.org", "example.net"} {
-		if _, err := tasks.Submit(ctx, c, "send", domain, tasks.Task{Queue: "mail", Key: domain}); err != nil {
+		if _, err := send.With(tasks.Task{Key: domain}).Submit(ctx, c, domain); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -51,12 +52,12 @@ func ExampleUnique() {
 	}
 	defer farm.Close()
 
-	nightly := tasks.Task{Unique: tasks.Unique{Key: "report", For: 24 * time.Hour}}
-	first, err := tasks.Submit(ctx, farm.Client(), "report", "2026-01-31", nightly)
+	report := tasks.Declare[string, struct{}]("report", tasks.Task{Unique: tasks.Unique{Key: "report", For: 24 * time.Hour}})
+	first, err := report.Submit(ctx, farm.Client(), "2026-01-31")
 	if err != nil {
 		log.Fatal(err)
 	}
-	second, err := tasks.Submit(ctx, farm.Client(), "report", "2026-01-31", nightly)
+	second, err := report.Submit(ctx, farm.Client(), "2026-01-31")
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -13,6 +13,8 @@ import (
 //
 // Each token has its own keys. A key and a note can have 128 bytes, and the farm keeps the newest 100,000 receipts of
 // all tokens. Below feature level 5 it keeps none, and Receipt returns the given note.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (c *Client) Receipt(ctx context.Context, key, note string) (string, error) {
 	kept, err := c.conn.Has(ctx, feature.Receipts)
 	if err != nil {

@@ -55,10 +55,10 @@ const maxResultPageBytes = 4 << 20
 const resultCursor = "%d.%d"
 
 // JobResultPage returns up to limit inputs of a map with their results; 0 means 100, at most 1000.
-// Unlike JobResults it does not wait. cursor is empty, or ResultPage.Next of the previous page.
+// Unlike JobHandle.Results it does not wait. cursor is empty, or ResultPage.Next of the previous page.
 // Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them.
 func (c *Client) JobResultPage(ctx context.Context, id, cursor string, limit int) (*ResultPage, error) {
-	job, err := c.Job(ctx, id)
+	job, err := c.JobHandle(id).Get(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -12,21 +12,6 @@ import (
 	"farm/tasks/internal/job/read"
 )
 
-// JobResults yields the results of a map in the order of its inputs, and waits for results that are
-// not ready. Any program can call it with the job's ID, any number of times, while farm keeps the
-// job's tasks.
-//
-// For an input that failed, JobResults yields an *InputError and continues. Any other error is the
-// last element: ErrIncomplete, with ErrConflict, if the job lacks the end of its input; ErrNotFound
-// if farm no longer keeps the tasks or no map created them.
-func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMessage, error] {
-	return func(yield func(json.RawMessage, error) bool) {
-		if err := job.Results(ctx, c.farm, id, false, valuesTo(yield)); err != nil {
-			yield(nil, fmt.Errorf("results of job %s: %w", id, exported(err)))
-		}
-	}
-}
-
 // ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
 type ResultOptions struct {
 	// OutDir, if not empty, is the folder into which the files that each input has created are written,
@@ -53,7 +38,7 @@ type FileReceiver interface {
 	ReceiveFile(f CreatedFile, content io.Reader) error
 }
 
-// JobResultsWith is like JobResults, but yields each input together with its result or its failure. An
+// JobResultsWith is like JobHandle.Results, but yields each input together with its result or its failure. An
 // error concerns the whole job, and is the last element.
 func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {

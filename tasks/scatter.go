@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,46 +11,12 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/base/text/plainjson"
 	"farm/internal/work/feature"
 	"farm/namespace/value"
 )
 
-// Scatter distributes a slice over the namespaces of a view. Each namespace gets a contiguous part
-// of it as variable key, in the order of the view. Parts differ in length by at most one; the first
-// ones are longer. If there are fewer values than namespaces, the last parts are empty. A repeated
-// call has the same effect. The elements are copies, and share no memory.
-//
-// An existing variable keeps its type. A new one gets the same slice type in each namespace: the
-// type that fits the JSON of T or, if T is an interface, of all values. So cells see structs as maps in a []any.
-// [Var.Scatter] keeps the Go type.
-func Scatter[T any](ctx context.Context, v *View, key string, values []T) error {
-	if values == nil {
-		values = []T{}
-	}
-	example := exampleFor(reflect.TypeFor[T]())
-	if example == "" {
-		example = commonExample(values, exampleOfValue)
-	}
-	if small, isBytes := any(values).([]byte); isBytes { // the elements are numbers, and no text in base64
-		numbers := make([]uint16, len(small))
-		for i, b := range small {
-			numbers[i] = uint16(b)
-		}
-		return Scatter(ctx, v, key, numbers)
-	}
-	list := reflect.ValueOf(values)
-	if value.ReadsJSON([]T{}) { // each element is passed by value, so methods with pointer receivers do not write its JSON
-		copies := make([]any, len(values))
-		for i, x := range values {
-			copies[i] = x
-		}
-		list = reflect.ValueOf(copies)
-	}
-	return v.scatterSlice(ctx, key, list, value.Plain, example)
-}
-
-// ScatterJSON is Scatter for values that are JSON already.
+// ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new one gets the slice type
+// that fits all values, so cells see objects as maps.
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
 	example := commonExample(values, exampleOfJSON)
 	return v.each(func(i int, n *Namespace) error {
@@ -122,38 +87,6 @@ const (
 	exampleAny     = `[0,""]`
 )
 
-// exampleFor returns the example for values of type t, or "" if only their JSON shows the type.
-func exampleFor(t reflect.Type) string {
-	if t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || t == reflect.TypeFor[json.Number]() {
-		return ""
-	}
-	switch k := t.Kind(); {
-	case k == reflect.Bool:
-		return exampleBools
-	case k == reflect.String:
-		return exampleStrings
-	case k == reflect.Float32 || k == reflect.Float64:
-		return exampleFloats
-	case k >= reflect.Int && k <= reflect.Uint64:
-		return exampleInts
-	case k != reflect.Interface:
-		return exampleAny
-	}
-	return ""
-}
-
-// exampleOfValue returns the example for a list of Go values like this one.
-func exampleOfValue[T any](x T) string {
-	if v := reflect.Indirect(reflect.ValueOf(x)); v.IsValid() && exampleFor(v.Type()) == exampleFloats {
-		return exampleFloats
-	}
-	j, err := plainjson.Marshal(x)
-	if _, isBytes := any(x).([]byte); isBytes || err != nil {
-		return exampleAny
-	}
-	return exampleOfJSON(j)
-}
-
 // exampleOfJSON returns the example for a list of JSON values like this one.
 func exampleOfJSON(j json.RawMessage) string {
 	j = bytes.TrimLeft(j, " \t\r\n")
@@ -210,16 +143,6 @@ func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, e
 		return nil, err
 	}
 	return slices.Concat(runs...), nil
-}
-
-// Gather returns the elements of a slice that is distributed over the namespaces of a view, in the
-// order of the view. It is the opposite of Scatter.
-func Gather[T any](ctx context.Context, v *View, key string) ([]T, error) {
-	all, err := gather[[]T](ctx, v, key, value.Loose)
-	if len(all) == 0 {
-		return nil, err
-	}
-	return all, nil
 }
 
 // gather joins the parts of a slice of type S. The result is nil only if all parts are nil.

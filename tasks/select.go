@@ -58,6 +58,8 @@ func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
 
 // IsSelection reports whether s is more than the name of one namespace: a list, a pattern or a
 // range.
+//
+// It serves farm's own tools, and other programs do not need it.
 func IsSelection(s string) bool { return group.Is(s) }
 
 // patterns splits a selection into names and patterns, without ranges.

@@ -72,3 +72,22 @@ func TestResumeJob(t *testing.T) {
 		}
 	})
 }
+
+func TestHandlersAndFarmsInMemoryRefuseCommands(t *testing.T) {
+	farm := taskstest.New(t)
+	c, command := farm.Client(), tasks.Task{Command: []string{"true"}, Files: map[string][]byte{"a": nil}}
+	mux := tasks.NewMux()
+	tasks.Handle(mux, "start", func(ctx context.Context, _ int) (string, error) { return tasks.FromContext(ctx).Submit(command) })
+	farm.Serve(mux, tasks.WorkerOptions{})
+	if _, err := tasks.Call[string](t.Context(), c, "start", 0, tasks.Task{}); !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "cannot submit a command") {
+		t.Errorf("a handler: %v", err)
+	}
+	_, submitted := c.Submit(t.Context(), command)
+	_, scheduled := c.Schedule(t.Context(), tasks.Schedule{Name: "s", Spec: "@daily", Task: command})
+	_, mapped := c.Map(tasks.Map{Command: command.Command, InputFiles: tasks.InputIsPath}, tasks.Values([]string{"doc.go"})).Submit(t.Context())
+	for _, err := range []error{submitted, scheduled, mapped} {
+		if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "runs no commands") {
+			t.Errorf("a farm in memory: %v", err)
+		}
+	}
+}

@@ -36,25 +36,27 @@ func ExampleClient_Schedule() {
 
 // A task can depend on other tasks: on the success of all or one of them, or on the end of all.
 func ExampleWhen() {
+	fetch := tasks.Declare[string, int]("fetch", tasks.Task{})
+	summary := tasks.Declare[string, string]("summary", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "fetch", func(_ context.Context, site string) (int, error) {
+	fetch.Handle(mux, func(_ context.Context, site string) (int, error) {
 		if site == "down.example" {
 			return 0, errors.New("no answer")
 		}
 		return len(site), nil
 	})
-	tasks.Handle(mux, "summary", func(context.Context, string) (string, error) { return "done", nil })
+	summary.Handle(mux, func(context.Context, string) (string, error) { return "done", nil })
 	farm, c := inMemory(mux)
 	defer farm.Close()
 
 	ctx := context.Background()
-	sites, err := tasks.SubmitMany(ctx, c, "fetch", []string{"up.example", "down.example"}, tasks.Task{})
+	sites, err := c.SubmitMany(ctx, []tasks.Task{fetch.Task("up.example"), fetch.Task("down.example")})
 	if err != nil {
 		log.Fatal(err)
 	}
 	ids := []string{sites[0].ID, sites[1].ID}
-	fmt.Println(tasks.Call[string](ctx, c, "summary", "", tasks.Task{After: ids, AfterWhen: tasks.AllFinished}))
-	_, err = tasks.Call[string](ctx, c, "summary", "", tasks.Task{After: ids})
+	fmt.Println(summary.With(tasks.Task{After: ids, AfterWhen: tasks.AllFinished}).Call(ctx, c, ""))
+	_, err = summary.With(tasks.Task{After: ids}).Call(ctx, c, "")
 	var failed *tasks.TaskError
 	fmt.Println(errors.As(err, &failed), failed.Kind)
 	// Output:
@@ -64,8 +66,9 @@ func ExampleWhen() {
 
 // The wait before a retry doubles each time. The farm in memory skips it.
 func ExampleTask_backoff() {
+	phone := tasks.Declare[string, string]("call", tasks.Task{})
 	mux := tasks.NewMux()
-	tasks.Handle(mux, "call", func(ctx context.Context, _ string) (string, error) {
+	phone.Handle(mux, func(ctx context.Context, _ string) (string, error) {
 		n := tasks.FromContext(ctx).Number
 		fmt.Println("attempt", n)
 		if n < 3 {
@@ -77,12 +80,12 @@ func ExampleTask_backoff() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	h, err := tasks.Submit(ctx, c, "call", "grandmother", tasks.Task{Retries: 5, Backoff: time.Hour})
+	h, err := phone.With(tasks.Task{Retries: 5, Backoff: time.Hour}).Submit(ctx, c, "grandmother")
 	if err != nil {
 		log.Fatal(err)
 	}
 	farm.Advance(4 * time.Hour)
-	fmt.Println(tasks.Result[string](ctx, c, h.ID))
+	fmt.Println(phone.Result(ctx, c, h.ID))
 	// Output:
 	// attempt 1
 	// attempt 2
@@ -92,9 +95,10 @@ func ExampleTask_backoff() {
 
 // farm keeps failed tasks. They can be retried when the cause of the failure is gone.
 func ExampleClient_RetryAll() {
+	ship := tasks.Declare[int, string]("ship", tasks.Task{})
 	mux := tasks.NewMux()
 	paid := false
-	tasks.Handle(mux, "ship", func(context.Context, int) (string, error) {
+	ship.Handle(mux, func(context.Context, int) (string, error) {
 		if !paid {
 			return "", tasks.DoNotRetry(errors.New("not paid"))
 		}
@@ -104,13 +108,13 @@ func ExampleClient_RetryAll() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	_, err := tasks.Call[string](ctx, c, "ship", 1, tasks.Task{ID: "order-1"})
+	_, err := ship.With(tasks.Task{ID: "order-1"}).Call(ctx, c, 1)
 	fmt.Println(err)
 	paid = true
 	for id, err := range c.RetryAll(ctx, tasks.Filter{}) {
 		fmt.Println("again:", id, err)
 	}
-	fmt.Println(tasks.Result[string](ctx, c, "order-1"))
+	fmt.Println(ship.Result(ctx, c, "order-1"))
 	// Output:
 	// error: not paid
 	// again: order-1 <nil>
@@ -119,9 +123,10 @@ func ExampleClient_RetryAll() {
 
 // Watch yields the output and the progress of a task until its end.
 func ExampleClient_Watch() {
+	boil := tasks.Declare[string, string]("boil", tasks.Task{})
 	mux := tasks.NewMux()
 	watched := make(chan bool)
-	tasks.Handle(mux, "boil", func(ctx context.Context, _ string) (string, error) {
+	boil.Handle(mux, func(ctx context.Context, _ string) (string, error) {
 		<-watched
 		tasks.FromContext(ctx).Progress(3, 4, "minutes")
 		fmt.Fprintln(tasks.FromContext(ctx), "it boils")
@@ -131,7 +136,7 @@ func ExampleClient_Watch() {
 	defer farm.Close()
 
 	ctx := context.Background()
-	h, err := tasks.Submit(ctx, c, "boil", "", tasks.Task{})
+	h, err := boil.Submit(ctx, c, "")
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -66,7 +66,8 @@ func (v Var[T]) Pull(ctx context.Context, from *View) ([]T, error) {
 	return pull[T](ctx, from, v.name, value.Exact)
 }
 
-// Scatter divides a slice among the namespaces of a view, like the function [Scatter]. T must be a slice type.
+// Scatter divides a slice among the namespaces of a view. T must be a slice type. Each namespace gets a contiguous part, in the
+// order of the view. The parts differ in length by at most one, and the first ones are longer.
 func (v Var[T]) Scatter(ctx context.Context, to *View, list T) error {
 	if err := v.checkSlice(); err != nil {
 		return err

@@ -130,12 +130,6 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 	return nil
 }
 
-// Push sets a variable to the same value in each namespace, like Namespace.Set. But values in interfaces get the types of
-// their JSON too: an int becomes a float64. A large value travels only once.
-func (v *View) Push(ctx context.Context, key string, x any) error {
-	return v.push(ctx, key, reflect.ValueOf(x), value.Plain)
-}
-
 func (v *View) push(ctx context.Context, key string, from reflect.Value, mode value.Mode) error {
 	x, err := v.c.encode(ctx, from, mode)
 	if errors.Is(err, ErrInvalid) {
@@ -158,7 +152,7 @@ func (v *View) Delete(ctx context.Context, key string) error {
 }
 
 // Pull reads a variable from each namespace. The values are in the order of the view; an element is
-// nil if its read failed. The function Pull returns Go values.
+// nil if its read failed. [Var.Pull] returns Go values.
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
 // cannot keep one version of them, as below feature level 3, the error is ErrConflict and there are no values.
@@ -172,12 +166,6 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 		clear(out)
 	}
 	return out, err
-}
-
-// Pull reads a variable from each namespace of a view, like Namespace.Get. The values are in the
-// order of the view. After an error there are none.
-func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
-	return pull[T](ctx, v, key, value.Loose)
 }
 
 func pull[T any](ctx context.Context, v *View, key string, mode value.Mode) ([]T, error) {

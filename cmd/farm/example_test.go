@@ -10,7 +10,7 @@ import (
 )
 
 func TestExampleWritesTheFilesThatItNeeds(t *testing.T) {
-	fileName := regexp.MustCompile(`\w+\.(go|jsonl|csv|awk|sh)\b`)
+	fileName := regexp.MustCompile(`\w+\.(go|jsonl|csv|awk|sh)\b|\./bank`)
 	list := farmCommand(t.Context(), t, nil, "", "example").out
 	for _, name := range manual.ExampleNames() {
 		t.Chdir(t.TempDir())

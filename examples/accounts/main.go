@@ -10,9 +10,7 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"farm/examples/accounts/bank"
@@ -37,7 +35,7 @@ func main() {
 }
 
 func serve(listen string) error {
-	c, err := tasks.Dial(context.Background(), strings.Split(os.Getenv("FARM_ADDR"), ",")...)
+	c, err := tasks.Connect(context.Background())
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,7 +56,7 @@ func (b bank) order(ctx context.Context) {
 
 // sumHere adds up a variable of all accounts. Pull returns the values of one moment.
 func (b bank) sumHere(ctx context.Context, variable string) (sum int) {
-	values, err := tasks.Pull[int](ctx, b.farm.View(b.accounts...), variable)
+	values, err := tasks.DeclareVar[int](variable).Pull(ctx, b.farm.View(b.accounts...))
 	check(err)
 	for _, v := range values {
 		sum += v
@@ -84,10 +83,11 @@ func openBank(ctx context.Context, c *tasks.Client) bank {
 	for i := range accounts {
 		b.accounts = append(b.accounts, fmt.Sprint("account", i))
 	}
+	money, placed := tasks.DeclareVar[int]("Money"), tasks.DeclareVar[int]("Orders")
 	check(c.Update(ctx, func(tx *tasks.Tx) error {
 		for _, name := range b.accounts {
 			account := tx.Namespace(name)
-			if err := errors.Join(account.Set("Money", deposit), account.Set("Orders", 0)); err != nil {
+			if err := errors.Join(money.Set(ctx, account, deposit), placed.Set(ctx, account, 0)); err != nil {
 				return err
 			}
 		}
@@ -98,7 +98,7 @@ func openBank(ctx context.Context, c *tasks.Client) bank {
 
 func main() {
 	ctx := context.Background()
-	c, err := tasks.Dial(ctx, strings.Split(os.Getenv("FARM_ADDR"), ",")...)
+	c, err := tasks.Connect(ctx)
 	check(err)
 	defer c.Close()
 	b := openBank(ctx, c)

@@ -9,10 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"os/signal"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -31,13 +29,12 @@ func main() {
 func serve(listen string, g gateway) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	nodes := strings.Split(os.Getenv("FARM_ADDR"), ",")
-	client, err := tasks.Options{TokenFile: "run.token"}.Dial(ctx, nodes...)
+	client, err := tasks.Options{TokenFile: "run.token"}.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	worker, err := tasks.Options{TokenFile: "work.token"}.Dial(ctx, nodes...)
+	worker, err := tasks.Options{TokenFile: "work.token"}.Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"farm/examples/kmeans/model"
 	"farm/tasks"
@@ -29,7 +28,7 @@ func main() {
 }
 
 func cluster(ctx context.Context) error {
-	c, err := tasks.Dial(ctx, strings.Split(os.Getenv("FARM_ADDR"), ",")...)
+	c, err := tasks.Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,13 @@ type orbit struct {
 	Xs []float64
 }
 
+// The variables that this program reads and writes.
+var (
+	rsVar     = tasks.DeclareVar[[]float64]("rs")
+	orbitsVar = tasks.DeclareVar[[]orbit]("orbits")
+	stepsVar  = tasks.DeclareVar[int]("steps")
+)
+
 // program declares the function and the results in each namespace. It is Go source code for
 // the farm, so it cannot use declarations of this file.
 const program = `
@@ -100,11 +107,10 @@ func sweep(ctx context.Context, o options) (err error) {
 // computed returns the orbits. It uses the results of an earlier run with the same number
 // of steps, if they exist.
 func computed(ctx context.Context, client *tasks.Client, view *tasks.View, steps int) ([]orbit, error) {
-	had := 0
-	err := client.Namespace("sweep").Get(ctx, "steps", &had)
+	had, err := stepsVar.Get(ctx, client.Namespace("sweep"))
 	if err == nil && had == steps {
 		fmt.Println("computed before")
-		return tasks.Gather[orbit](ctx, view, "orbits")
+		return orbitsVar.Gather(ctx, view)
 	}
 	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
 		return nil, err
@@ -116,15 +122,15 @@ func computed(ctx context.Context, client *tasks.Client, view *tasks.View, steps
 	if _, err := view.Exec(ctx, program); err != nil {
 		return nil, err
 	}
-	if err := tasks.Scatter(ctx, view, "rs", rs); err != nil {
+	if err := rsVar.Scatter(ctx, view, rs); err != nil {
 		return nil, err
 	}
 	if _, err := view.Exec(ctx, compute); err != nil {
 		return nil, err
 	}
-	orbits, err := tasks.Gather[orbit](ctx, view, "orbits")
+	orbits, err := orbitsVar.Gather(ctx, view)
 	if err != nil {
 		return nil, err
 	}
-	return orbits, client.Namespace("sweep").Set(ctx, "steps", steps)
+	return orbits, stepsVar.Set(ctx, client.Namespace("sweep"), steps)
 }

@@ -5,7 +5,7 @@
 //	thumbnails work              run a worker until it is stopped
 //	thumbnails make DIR OUT      write a thumbnail of each picture in DIR to OUT
 //
-// The environment variable FARM_ADDR contains the addresses of the farm. The worker and the
+// It uses the same farm as the command farm. The worker and the
 // client must have access to the same folders.
 package main
 
@@ -14,10 +14,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
-
-	"farm/tasks"
 )
 
 func main() {
@@ -39,8 +36,4 @@ func run(ctx context.Context, args []string) error {
 		return makeAll(ctx, args[1], args[2])
 	}
 	return fmt.Errorf("usage: thumbnails generate DIR | work | make DIR OUT")
-}
-
-func dial(ctx context.Context) (*tasks.Client, error) {
-	return tasks.Dial(ctx, strings.Split(os.Getenv("FARM_ADDR"), ",")...)
 }

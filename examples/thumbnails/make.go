@@ -22,7 +22,7 @@ func makeAll(ctx context.Context, dir, out string) error {
 	if err := errors.Join(err1, err2, err3, os.MkdirAll(out, 0o755)); err != nil {
 		return err
 	}
-	c, err := dial(ctx)
+	c, err := tasks.Connect(ctx)
 	if err != nil {
 		return err
 	}

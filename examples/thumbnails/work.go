@@ -44,7 +44,7 @@ func handlers() *tasks.Mux {
 }
 
 func work(ctx context.Context) error {
-	c, err := dial(ctx)
+	c, err := tasks.Connect(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/sys/datafolder"
 	"farm/internal/base/sys/durable"
 	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/base/sys/owner"
 )
 
@@ -262,4 +263,13 @@ func RemoveLogin(addrs []string) error {
 		}
 	}
 	return err
+}
+
+// OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses of the newest login, with
+// commas. So an empty result stands for the local farm.
+func OrLogin(addr string) string {
+	if _, local := localdir.Find(); addr != "" || local {
+		return addr
+	}
+	return strings.Join(DefaultFarm(), ",")
 }

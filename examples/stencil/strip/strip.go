@@ -1,7 +1,4 @@
-//go:build farm
-
-// Package strip computes a strip of a plate whose left edge is hot. The build constraint hides this file from the plain
-// go command, which does not know package farm.
+// Package strip computes a strip of a plate whose left edge is hot.
 package strip
 
 import (

@@ -51,7 +51,7 @@ type JobRetry struct {
 // jobAfterWait waits for a job if the request asks for that, and returns it.
 func (c *call) jobAfterWait(id string) (*tasks.Job, error) {
 	err := c.await(func(ctx context.Context) error {
-		_, err := c.farm.WaitJob(ctx, id)
+		_, err := c.farm.JobHandle(id).Wait(ctx)
 		return err
 	})
 	if err != nil {
@@ -97,7 +97,7 @@ func listJobs(c *call) error {
 func cancelJob(c *call) error {
 	first, now, err := c.jobAtFirstRequest()
 	if err == nil && first == now { // otherwise somebody has continued the job since
-		_, err = c.farm.CancelJob(c.ctx, c.r.PathValue("id"))
+		_, err = c.farm.JobHandle(c.r.PathValue("id")).Cancel(c.ctx)
 	}
 	if err != nil {
 		return err
@@ -188,11 +188,11 @@ func listResults(c *call) error {
 
 // otherFailures returns the first failures of a job that belong to no input.
 func (c *call) otherFailures(id string) (list []view.FailureJSON, err error) {
-	job, err := c.farm.Job(c.ctx, id)
+	job, err := c.farm.JobHandle(id).Get(c.ctx)
 	if err != nil || job.Spawned+job.FoldFailed == 0 {
 		return nil, err
 	}
-	for f, err := range c.farm.Failures(c.ctx, id) {
+	for f, err := range c.farm.JobHandle(id).Failures(c.ctx) {
 		ended := errors.Is(err, tasks.ErrIncomplete) || errors.Is(err, tasks.ErrNotFound)
 		switch {
 		case ended || len(list) == MaxPage:

@@ -60,7 +60,7 @@ const jobRunNote = "%d %d"
 // jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has found it, and as it is now.
 // A repetition must act only on the former. It can then complete a request that was interrupted, but cannot do more.
 func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
-	job, err := c.farm.Job(c.ctx, c.r.PathValue("id"))
+	job, err := c.farm.JobHandle(c.r.PathValue("id")).Get(c.ctx)
 	switch {
 	case err == nil:
 		now = jobRun{job.Created.UnixNano(), job.Retries}
@@ -84,7 +84,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	if spec.ID == "" {
 		return false, nil
 	}
-	job, err := c.farm.Job(ctx, run.ID)
+	job, err := c.farm.JobHandle(run.ID).Get(ctx)
 	if errors.Is(err, tasks.ErrNotFound) {
 		return false, nil
 	}

@@ -45,7 +45,7 @@ func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) b
 	if spec.StopAfter != 0 {
 		return true
 	}
-	_, err := c.farm.Job(ctx, id)
+	_, err := c.farm.JobHandle(id).Get(ctx)
 	return err == nil
 }
 

@@ -151,18 +151,18 @@ func (r *run) runJob(m *mapping, note mapNote, continued bool) (err error) {
 		bar.remove()
 		_, failed := errors.AsType[*tasks.InputError](err)
 		if failed || errors.Is(context.Cause(r.work), errInterrupted) {
-			_, _ = r.conn.CancelJob(r.wait, note.Job) // the cell has an error already
+			_, _ = r.conn.JobHandle(note.Job).Cancel(r.wait) // the cell has an error already
 		}
 		err = r.explainJob(m, note, err)
 	}()
 	defer r.showProgress(bar, note.Job, total)()
 	submitErr := r.submitJob(m, note, continued)
 	if submitErr != nil {
-		if job, err := r.conn.Job(r.work, note.Job); err != nil || job.Failed == job.Cancelled {
+		if job, err := r.conn.JobHandle(note.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
 			return submitErr
 		}
 	}
-	for _, err := range r.conn.JobResults(r.work, note.Job) {
+	for _, err := range r.conn.JobHandle(note.Job).Results(r.work) {
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (r *run) runJob(m *mapping, note mapNote, continued bool) (err error) {
 	if submitErr != nil {
 		return submitErr
 	}
-	_, err = r.conn.WaitJob(r.work, note.Job)
+	_, err = r.conn.JobHandle(note.Job).Wait(r.work)
 	return err
 }
 
@@ -199,7 +199,7 @@ func (r *run) submitJob(m *mapping, note mapNote, continued bool) error {
 	}
 	job, err := r.conn.Map(spec, tasks.Values(inputs)).Submit(r.work)
 	if err == nil && continued && job.Failed+job.FoldFailed > 0 {
-		_, err = r.conn.RetryJob(r.work, note.Job)
+		_, err = r.conn.JobHandle(note.Job).Retry(r.work)
 	}
 	return err
 }
@@ -209,7 +209,7 @@ func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func(
 	ctx, cancel := context.WithCancel(r.work)
 	began, before := time.Now(), int64(-1)
 	stopTimer := repeat(flushEvery, func() {
-		job, err := r.conn.Job(ctx, id)
+		job, err := r.conn.JobHandle(id).Get(ctx)
 		if err != nil { // the job may not exist yet
 			return
 		}
@@ -230,7 +230,7 @@ func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func(
 
 // explainJob names the element of a failed call, and tells the user about the results that the job has.
 func (r *run) explainJob(m *mapping, note mapNote, err error) error {
-	if job, _ := r.conn.Job(r.wait, note.Job); job != nil && job.Done > 0 {
+	if job, _ := r.conn.JobHandle(note.Job).Get(r.wait); job != nil && job.Done > 0 {
 		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", note.Job, m.result)
 	}
 	failed, ok := errors.AsType[*tasks.InputError](err)
@@ -243,7 +243,7 @@ func (r *run) explainJob(m *mapping, note mapNote, err error) error {
 
 // awaitStore returns when the variable has the results of a finished job. An interrupt does not stop it.
 func (r *run) awaitStore(m *mapping, note mapNote, continued bool) error {
-	job, err := r.conn.Job(r.wait, note.Job)
+	job, err := r.conn.JobHandle(note.Job).Get(r.wait)
 	switch {
 	case err != nil:
 		return err

@@ -91,7 +91,7 @@ func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err erro
 		return note, false, err
 	}
 	note = n.Maps[result]
-	job, err := r.conn.Job(r.work, note.Job)
+	job, err := r.conn.JobHandle(note.Job).Get(r.work)
 	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout && !r.retryWithTimeout(job) {
 		return note, false, nil // its calls would run into the old timeout again
 	}
@@ -111,7 +111,7 @@ func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	if r.timeout == 0 || job.Incomplete != "" {
 		return false
 	}
-	_, err := r.conn.WaitJob(r.work, job.ID)
+	_, err := r.conn.JobHandle(job.ID).Wait(r.work)
 	if err == nil {
 		_, err = r.conn.RetryJobWithTimeout(r.work, job.ID, tasks.RetryOptions{}, r.timeout)
 	}
@@ -159,10 +159,10 @@ func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but stri
 
 // end cancels the job, and waits until nothing of it runs.
 func (n mapNote) end(ctx context.Context, conn *tasks.Client) error {
-	if _, err := conn.CancelJob(ctx, n.Job); err != nil {
+	if _, err := conn.JobHandle(n.Job).Cancel(ctx); err != nil {
 		return err
 	}
-	if _, err := conn.WaitJob(ctx, n.Job); err != nil {
+	if _, err := conn.JobHandle(n.Job).Wait(ctx); err != nil {
 		return err
 	}
 	if info, err := conn.Wait(ctx, n.storeID()); info == nil {
@@ -182,7 +182,7 @@ func (r *run) describeMaps() error {
 	}
 	for _, result := range slices.Sorted(maps.Keys(n.Maps)) {
 		note := n.Maps[result]
-		job, err := r.conn.Job(r.work, note.Job)
+		job, err := r.conn.JobHandle(note.Job).Get(r.work)
 		switch {
 		case errors.Is(err, tasks.ErrNotFound), errors.Is(err, tasks.ErrDenied):
 		case err != nil:

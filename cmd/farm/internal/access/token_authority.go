@@ -9,6 +9,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
 	"farm/localfarm"
 	"farm/tasks"
@@ -20,7 +21,7 @@ func (a *actions) tokenAuthorityCommand() *cli.Command {
 		Description: "Prometheus and curl need this PEM file to verify the HTTP port of a node. It is not secret, and stays valid after \"farm rotate\".",
 		Flags:       []cli.Flag{cmdline.AddrFlag()},
 		Action: a.farm.Action(0, 0, func(ctx context.Context, _ *connect.Connection, c *cli.Context, _ []string) error {
-			return a.runTokenAuthority(ctx, connect.OrLogin(c.String("addr")))
+			return a.runTokenAuthority(ctx, credential.OrLogin(c.String("addr")))
 		}),
 	}
 }
@@ -29,7 +30,7 @@ func (a *actions) tokenAuthorityCommand() *cli.Command {
 func (a *actions) runTokenAuthority(ctx context.Context, addr string) error {
 	addrs, err := connect.SplitAddrs(addr)
 	if addr == "" {
-		dir, _ := connect.FindFolder()
+		dir, _ := localdir.Find()
 		var local *localfarm.Attachment
 		if local, err = localfarm.Attach(ctx, dir); err == nil {
 			defer local.Release()

@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/base/net/hosts"
+	"farm/internal/credential"
 	"farm/internal/front/view"
 	"farm/tasks"
 )
@@ -43,7 +44,7 @@ func (a *actions) showHealth(c *cli.Context, confirmed func(*tasks.Status) error
 		got <- answer{s, err}
 	}
 	var addrs []string
-	if addr := connect.OrLogin(c.String("addr")); addr != "" {
+	if addr := credential.OrLogin(c.String("addr")); addr != "" {
 		var err error
 		if addrs, err = connect.SplitAddrs(addr); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
 	"farm/internal/front/console"
 	"farm/internal/resources/offer"
@@ -111,7 +112,7 @@ func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, 
 		if !errors.Is(err, localfarm.ErrNotRunning) {
 			return conn, err
 		}
-		dir, found := FindFolder()
+		dir, found := localdir.Find()
 		if !found && f.OnlyReads {
 			return nil, ErrNoFarm
 		}
@@ -125,9 +126,9 @@ func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, 
 // connectRunning is connectFarm without the start: if no farm is running, it returns
 // localfarm.ErrNotRunning.
 func connectRunning(ctx context.Context, addr string) (*Connection, error) {
-	addr = OrLogin(addr)
+	addr = credential.OrLogin(addr)
 	if addr == "" {
-		dir, _ := FindFolder()
+		dir, _ := localdir.Find()
 		attached, err := localfarm.Attach(ctx, dir)
 		if err != nil {
 			return nil, err
@@ -227,7 +228,7 @@ func SplitAddrs(s string) ([]string, error) {
 
 // TokenFor returns the token that commands use with a value of --addr, or nil.
 func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
-	addr = OrLogin(addr)
+	addr = credential.OrLogin(addr)
 	if addr != "" {
 		addrs, err := SplitAddrs(addr)
 		if err != nil {
@@ -235,7 +236,7 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 		}
 		return credential.Find(addrs)
 	}
-	dir, _ := FindFolder()
+	dir, _ := localdir.Find()
 	local, err := localfarm.Attach(ctx, dir)
 	if errors.Is(err, localfarm.ErrNotRunning) {
 		return credential.FromEnvironment()
@@ -244,15 +245,6 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 	}
 	defer local.Release()
 	return credential.Find(local.Addrs)
-}
-
-// OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses
-// of the newest login.
-func OrLogin(addr string) string {
-	if _, local := FindFolder(); addr != "" || local {
-		return addr
-	}
-	return strings.Join(credential.DefaultFarm(), ",")
 }
 
 // WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this

@@ -134,7 +134,7 @@ func (f *Connector) ContinueJobOf(ctx context.Context, conn *Connection, task st
 	if info == nil || info.Job == "" || info.State.Final() {
 		return nil
 	}
-	j, err := conn.Job(ctx, info.Job)
+	j, err := conn.JobHandle(info.Job).Get(ctx)
 	if err != nil {
 		return err
 	}

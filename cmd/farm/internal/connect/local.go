@@ -3,15 +3,9 @@ package connect
 import (
 	"context"
 	"errors"
-	"path/filepath"
 
 	"farm/localfarm"
 )
-
-// IsTrustedFolder reports whether FindFolder would accept dir as the local farm of a folder below it.
-func IsTrustedFolder(dir string) bool {
-	return IsFolder(dir) && trusted(filepath.Dir(dir)) && trusted(dir)
-}
 
 // ConnectLocal connects to the local farm in dir, and starts that farm if it is not running.
 func (f *Connector) ConnectLocal(ctx context.Context, dir string) (*Connection, error) {

@@ -65,7 +65,7 @@ func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection,
 // adviseFailedInput describes the input whose failure has ended a job.
 func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, input *tasks.InputError) {
 	state := "is cancelled"
-	if j, err := conn.Job(ctx, job); err == nil && j.State == "failed" { // it had ended before
+	if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.State == "failed" { // it had ended before
 		state = "has failed"
 	}
 	if o.display.failure != nil {
@@ -106,7 +106,7 @@ func (a *actions) tellEarlierResults(ctx context.Context, conn *connect.Connecti
 	if o.ID == "" {
 		return
 	}
-	if j, err := conn.Job(ctx, o.ID); err == nil && j.Done > 0 { // the map itself reports a farm that does not answer
+	if j, err := conn.JobHandle(o.ID).Get(ctx); err == nil && j.Done > 0 { // the map itself reports a farm that does not answer
 		a.io.Message("job %s began at %s and keeps %d earlier %s; to compute everything again, use another --id",
 			j.ID, j.Created.Local().Format(time.DateTime), j.Done, console.Plural(int(j.Done), "result"))
 	}
@@ -134,7 +134,7 @@ func (a *actions) tellDetached(ctx context.Context, conn *connect.Connection, id
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
 	defer cancel()
-	if j, err := conn.Job(ctx, id); err == nil && j.Incomplete == "" {
+	if j, err := conn.JobHandle(id).Get(ctx); err == nil && j.Incomplete == "" {
 		a.io.Message(`job %s continues; "farm job results %[1]s" prints its results, and so does the same command with "--id %[1]s"`, id)
 	} else {
 		a.io.Message(`job %s continues with the inputs that it has; to send the others, repeat the command with "--id %[1]s" among its flags`, id)

@@ -99,7 +99,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
-	if j, err := conn.Job(ctx, run.ID); err == nil {
+	if j, err := conn.JobHandle(run.ID).Get(ctx); err == nil {
 		a.tellFoldOrder(j)
 	}
 	return a.showFold(info, o.json)
@@ -126,7 +126,7 @@ const cancelTimeout = 5 * time.Second
 func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
-	if _, err := conn.CancelJob(ctx, id); err != nil {
+	if _, err := conn.JobHandle(id).Cancel(ctx); err != nil {
 		a.io.Message("job %s may still run: %v", id, err)
 	}
 }

@@ -31,7 +31,7 @@ func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connectio
 	if o.ID == "" {
 		return
 	}
-	if j, err := conn.Job(ctx, o.ID); err == nil {
+	if j, err := conn.JobHandle(o.ID).Get(ctx); err == nil {
 		a.farm.WarnOfLater(ctx, conn.Client, j)
 	}
 }
@@ -67,7 +67,7 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 // tellOfPlace says after the end of a job how the place of its runs has affected them.
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
-		if j, err := conn.Job(ctx, job); err == nil && j.Unseen != "" && !o.detach {
+		if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.Unseen != "" && !o.detach {
 			a.io.Message("some workers have not taken part: %s", console.Visible(j.Unseen))
 		}
 		return

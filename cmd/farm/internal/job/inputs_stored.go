@@ -43,7 +43,7 @@ func (in *inputs) keepOriginals() {
 // streamAsStored is like continueAsStored for inputs that can be read only once. The first record that the reader has
 // converted decides: if the existing job has it without this conversion, all records stay unconverted.
 func (o *jobOptions) streamAsStored(ctx context.Context, conn *connect.Connection, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
-	_, err := conn.Job(ctx, o.ID) // the map itself reports a farm that does not answer
+	_, err := conn.JobHandle(o.ID).Get(ctx) // the map itself reports a farm that does not answer
 	isNew := errors.Is(err, tasks.ErrNotFound)
 	return func(yield func(json.RawMessage, error) bool) {
 		position, decided, asStored := int64(0), isNew, false

@@ -120,7 +120,7 @@ func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
 func (a *actions) noteJobEnd(ctx context.Context, conn *connect.Connection, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
 	defer cancel()
-	if j, err := conn.Job(ctx, id); err == nil {
+	if j, err := conn.JobHandle(id).Get(ctx); err == nil {
 		a.noteIncomplete(j)
 	}
 }
@@ -270,7 +270,7 @@ func (a *actions) jobWaitCommand() *cli.Command {
 }
 
 func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
-	j, err := conn.Job(ctx, id)
+	j, err := conn.JobHandle(id).Get(ctx)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	defer watch.stop()
 	bar := a.io.Progress((&jobProgress{watch: watch, begun: time.Now()}).line)
 	defer bar.End()
-	j, err = conn.WaitJob(ctx, id)
+	j, err = conn.JobHandle(id).Wait(ctx)
 	bar.End()
 	if err != nil {
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job wait "+id)
@@ -379,7 +379,7 @@ func (a *actions) jobCancelCommand() *cli.Command {
 		Description: "Finished tasks and folded results stay unchanged. \"farm map\" with the --id of the job continues it.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
-				j, err := conn.CancelJob(ctx, id)
+				j, err := conn.JobHandle(id).Cancel(ctx)
 				if err != nil {
 					return nil, err
 				}

@@ -33,7 +33,7 @@ func (a *actions) jobFailuresCommand() *cli.Command {
 func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
 	var failed, cancelled []failureRow
 	defer a.noteJobEnd(ctx, conn, id)
-	for f, err := range conn.Failures(ctx, id) {
+	for f, err := range conn.JobHandle(id).Failures(ctx) {
 		switch {
 		case errors.Is(err, tasks.ErrIncomplete): // the last element
 		case err != nil:

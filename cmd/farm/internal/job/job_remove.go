@@ -36,17 +36,17 @@ func removeJob(ctx context.Context, conn *connect.Connection, id string, cancel 
 	if !errors.Is(err, tasks.ErrConflict) {
 		return err
 	}
-	j, jobErr := conn.Job(ctx, id)
+	j, jobErr := conn.JobHandle(id).Get(ctx)
 	switch {
 	case jobErr != nil || !j.Finished.IsZero():
 		return conn.RemoveJob(ctx, id) // it may have ended meanwhile
 	case !cancel:
 		return fmt.Errorf("%w; --cancel does that", err)
 	}
-	if _, err := conn.CancelJob(ctx, id); err != nil {
+	if _, err := conn.JobHandle(id).Cancel(ctx); err != nil {
 		return err
 	}
-	if _, err := conn.WaitJob(ctx, id); err != nil {
+	if _, err := conn.JobHandle(id).Wait(ctx); err != nil {
 		return err
 	}
 	return conn.RemoveJob(ctx, id)

@@ -51,7 +51,7 @@ func (a *actions) jobResultsCommand() *cli.Command {
 
 // fitResults checks the options against a job, adds what its kind of work needs, and lets a held job continue.
 func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
-	j, err := conn.Job(ctx, id)
+	j, err := conn.JobHandle(id).Get(ctx)
 	switch {
 	case err != nil:
 		return err

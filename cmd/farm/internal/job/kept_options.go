@@ -21,7 +21,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	if first == nil {
 		return
 	}
-	job, err := conn.Job(ctx, o.ID)
+	job, err := conn.JobHandle(o.ID).Get(ctx)
 	if err != nil {
 		return
 	}

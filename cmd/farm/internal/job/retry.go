@@ -60,7 +60,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err := raiseRetries(ctx, conn, c, id); err != nil {
 		return nil, err
 	}
-	before, err := conn.Job(ctx, id)
+	before, err := conn.JobHandle(id).Get(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func reuseText(j *tasks.Job) string {
 
 // tellOfReuse reports the reused and the computed inputs of a job with --reuse.
 func (a *actions) tellOfReuse(ctx context.Context, conn *connect.Connection, id string) {
-	switch j, err := conn.Job(ctx, id); {
+	switch j, err := conn.JobHandle(id).Get(ctx); {
 	case err != nil:
 		a.io.Message("cannot tell how many inputs job %s has reused: %v", id, err)
 	default:
@@ -41,7 +41,7 @@ func (a *actions) tellOfReuse(ctx context.Context, conn *connect.Connection, id 
 // warnOfChangedFile warns if a job has reused results, and a file that all its inputs name has changed while the others ran. It is
 // for the commands that return to a job. The command that starts a job and waits for it looks at the files itself.
 func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connection, id string) {
-	j, err := conn.Job(ctx, id)
+	j, err := conn.JobHandle(id).Get(ctx)
 	if err != nil || j.Kind != string(kinds.Command) || j.Reused == 0 || j.Reused == j.Inputs {
 		return
 	}

@@ -111,7 +111,7 @@ func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		<-fleet.Ended()
-		if j, err := conn.Job(ctx, job); err == nil && !j.Finished.IsZero() { // the command still writes the results
+		if j, err := conn.JobHandle(job).Get(ctx); err == nil && !j.Finished.IsZero() { // the command still writes the results
 			<-ctx.Done()
 		}
 		cancel(fleet.Err())

@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/base/sys/localdir"
 	"farm/internal/front/remote"
 	"farm/internal/work/kinds"
 	"farm/internal/work/waiting"
@@ -73,7 +74,7 @@ func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 			return false
 		}
 	}
-	_, hasLocalFarm := connect.FindFolder()
+	_, hasLocalFarm := localdir.Find()
 	seesFolder := !o.Here || (hasLocalFarm && o.addr == "")
 	likeHosts := o.kind() != kinds.Program || w.Arch == runtime.GOARCH
 	largeEnough := w.Offers.CPUs >= o.CPUs && w.Offers.Memory >= o.Memory

@@ -46,15 +46,12 @@ func (a *actions) runExample(name string) error {
 	if i < 0 {
 		return cmdline.UsageErrorf("example: %q is not one of %s", name, strings.Join(ExampleNames(), ", "))
 	}
-	entries, err := included.Files.ReadDir(name)
+	files, err := filesOfExample(name)
 	if err != nil {
 		return err
 	}
-	var files []string
 	missing := map[string][]byte{}
-	for _, entry := range entries {
-		file := entry.Name()
-		files = append(files, file)
+	for _, file := range files {
 		content, err := included.Files.ReadFile(path.Join(name, file))
 		if err != nil {
 			return err
@@ -78,6 +75,17 @@ func (a *actions) runExample(name string) error {
 	return nil
 }
 
+// filesOfExample returns the paths below the folder of an example.
+func filesOfExample(name string) (files []string, err error) {
+	err = fs.WalkDir(included.Files, name, func(file string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files = append(files, strings.TrimPrefix(file, name+"/"))
+		}
+		return err
+	})
+	return files, err
+}
+
 func hasContent(file string, content []byte) bool {
 	found, err := os.ReadFile(file)
 	return err == nil && bytes.Equal(found, content)
@@ -85,6 +93,9 @@ func hasContent(file string, content []byte) bool {
 
 // writeNewFile creates a file that must not exist. After an error it leaves no part of the file.
 func writeNewFile(file string, content []byte) error {
+	if err := os.MkdirAll(path.Dir(file), 0o777); err != nil {
+		return err
+	}
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/base/sys/localdir"
+	"farm/internal/credential"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -31,13 +33,13 @@ type link struct {
 // findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A notebook
 // that was moved stays with the farm that has its values.
 func (l *link) findLocal() (string, error) {
-	if l.addr == "" && l.home != "" && connect.IsTrustedFolder(l.home) {
+	if l.addr == "" && l.home != "" && localdir.IsTrusted(l.home) {
 		return l.home, nil
 	}
-	if connect.OrLogin(l.addr) != "" {
+	if credential.OrLogin(l.addr) != "" {
 		return "", nil
 	}
-	dir, _ := connect.FindFolder()
+	dir, _ := localdir.Find()
 	return filepath.Abs(dir)
 }
 

@@ -48,7 +48,7 @@ func (a *actions) logsCommand() *cli.Command {
 // explainJob adds advice to the error for a missing task, if the ID belongs to a job.
 func explainJob(ctx context.Context, conn *connect.Connection, id string, err error) error {
 	if errors.Is(err, tasks.ErrNotFound) {
-		if _, noJob := conn.Job(ctx, id); noJob == nil {
+		if _, noJob := conn.JobHandle(id).Get(ctx); noJob == nil {
 			return fmt.Errorf(`%w; that is a job: "farm task list --job %s" lists its tasks, and "farm job results %[2]s" prints its results`, err, id)
 		}
 	}

@@ -31,8 +31,11 @@ func Of(paths ...string) User {
 // IsCaller reports whether an open file belongs to the user of this process.
 func IsCaller(f *os.File) bool {
 	info, err := f.Stat()
-	return err == nil && userOf(info).uid == os.Geteuid()
+	return err == nil && BelongsToCaller(info)
 }
+
+// BelongsToCaller is IsCaller for a file that is not open.
+func BelongsToCaller(info fs.FileInfo) bool { return userOf(info).uid == os.Geteuid() }
 
 // GiveFile makes u the owner of an open file.
 func (u User) GiveFile(f *os.File) error {

@@ -1,4 +1,4 @@
-package connect
+package localdir
 
 import (
 	"os"
@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func TestFindFolder(t *testing.T) {
+func TestFind(t *testing.T) {
 	top := t.TempDir()
 	below := filepath.Join(top, "a", "b")
-	own := filepath.Join(top, LocalDir)
+	own := filepath.Join(top, ".farm")
 	for _, dir := range []string{below, own} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
@@ -18,17 +18,17 @@ func TestFindFolder(t *testing.T) {
 	check := func(in, want string, found bool) {
 		t.Helper()
 		t.Chdir(in)
-		path, ok := FindFolder()
+		path, ok := Find()
 		if ok != found || path != want {
 			t.Errorf("in %s: %s, %v, want %s, %v", in, path, ok, want, found)
 		}
 	}
-	check(top, LocalDir, true)
+	check(top, ".farm", true)
 	check(below, own, true)
 	// Another user could have put a farm into a folder to which everybody can write.
 	if err := os.Chmod(top, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	check(below, LocalDir, false)
-	check(top, LocalDir, true)
+	check(below, ".farm", false)
+	check(top, ".farm", true)
 }

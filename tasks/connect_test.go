@@ -1,0 +1,45 @@
+package tasks
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/localdir"
+	"farm/tasks/internal/fake"
+)
+
+func TestConnectFindsTheFarmOfTheCommand(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("FARM_CONFIG_DIR", t.TempDir())
+	t.Setenv("FARM_ADDR", "")
+	if _, err := Connect(t.Context()); !errors.Is(err, ErrUnavailable) {
+		t.Errorf("without a farm: %v", err)
+	}
+	local, named := fake.New(fake.Default), fake.New(fake.Default)
+	if err := errors.Join(local.Listen(fake.AnyPort), named.Listen(fake.AnyPort), os.Mkdir(".farm", 0o700), os.Mkdir("below", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	defer local.Stop()
+	defer named.Stop()
+	lock, err := localdir.Lock(".farm/lock", filelock.Exclusive)
+	if err := errors.Join(err, os.WriteFile(".farm/cluster.json", fmt.Appendf(nil, `{"addrs":[%q]}`, local.Addr), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer localdir.Unlock(lock)
+	t.Chdir("below")
+	for variable, want := range map[string]string{"": local.Addr, named.Addr + ", ": named.Addr} {
+		t.Setenv("FARM_ADDR", variable)
+		c, err := Connect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.Contains(c.Addrs(), want) {
+			t.Errorf("with FARM_ADDR=%s, the client has the nodes %v, want %s", variable, c.Addrs(), want)
+		}
+		c.Close()
+	}
+}
