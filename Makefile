@@ -158,6 +158,15 @@ test-scenarios: program-runtime ## inject each fault of each chaos scenario, wit
 test-year: ## live through a year on three nodes with 1 GiB each, and report their memory and disks; needs 15 GB of disk
 	$(GO) test -count=1 -vet=off -v -timeout 3h ./chaos/year -year.full
 
+.PHONY: test-limits
+test-limits: ## fill a variable and a namespace to their limits; needs 12 GiB of memory and 6 GiB of disk
+	$(GO) test -count=1 -vet=off -v -timeout 1h -run '^TestStatedLimits$$' ./chaos/moved -limits
+
+.PHONY: test-cases
+test-cases: ## compare the answers of the test cells with the Go compiler, and both engines with new random programs
+	$(GO) test -count=1 -vet=off -run '^TestWantsAreGos$$' ./namespace/internal/cases -compile
+	$(GO) test -count=1 -vet=off -run '^TestSearch' ./engine/fuzzgen -search 30s
+
 .PHONY: test-search
 test-search: command program-runtime ## run the generated cases with a new seed; SEED=N repeats a search
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \

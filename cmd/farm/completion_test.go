@@ -101,7 +101,7 @@ func TestCompletionScripts(t *testing.T) {
 		"fish": "farm completion fish | source\ncomplete -C 'farm job w' | string replace -r '\\t.*' ''\ncd " + t.TempDir() + "\ncount (complete -C 'farm map ')\n",
 	} {
 		t.Run(shell, func(t *testing.T) {
-			if _, err := exec.LookPath(shell); err != nil {
+			if _, err := exec.LookPath(shell); err != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
 				t.Skip("needs " + shell)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

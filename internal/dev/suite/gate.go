@@ -61,7 +61,7 @@ var gateChoices = map[string]choice{
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
 	"farm/examples": {except: []string{
-		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
+		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm",
 	}},
 	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":       {except: []string{"TestProduction"}},
