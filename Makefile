@@ -163,7 +163,7 @@ test-limits: ## fill a variable and a namespace to their limits; needs 12 GiB of
 	$(GO) test -count=1 -vet=off -v -timeout 1h -run '^TestStatedLimits$$' ./chaos/moved -limits
 
 .PHONY: test-cases
-test-cases: ## compare the answers of the test cells with the Go compiler, and both engines with new random programs
+test-cases: ## compare the answers of the test cells with the Go compiler, and both engines with random programs
 	$(GO) test -count=1 -vet=off -run '^TestWantsAreGos$$' ./namespace/internal/cases -compile
 	$(GO) test -count=1 -vet=off -run '^TestSearch' ./engine/fuzzgen -search 30s
 

@@ -196,7 +196,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("first command", func(t *testing.T) { runFirstCommand(t, binary) })
-	t.Run("own function", func(t *testing.T) { runPage(t, "../README.md", bin) })
+	t.Run("on a running farm", func(t *testing.T) { runPage(t, "../README.md", bin) })
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
