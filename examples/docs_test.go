@@ -77,7 +77,7 @@ func runPage(t *testing.T, page, bin string) {
 	// outlives the test.
 	script.WriteString("set -e\ntrap 'kill $(jobs -p) 2>/dev/null || :; wait' EXIT\n")
 	if bin != "" {
-		script.WriteString("farm dev >dev.log 2>&1 &\n" + ready + "export FARM_ADDR=$(farm node list -o '{{.api}}' | paste -s -d, -)\n")
+		script.WriteString("farm dev >dev.log 2>&1 &\n" + ready)
 	} else {
 		bin = t.TempDir()
 	}
@@ -196,7 +196,7 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("first command", func(t *testing.T) { runFirstCommand(t, binary) })
-	t.Run("own function", func(t *testing.T) { runPage(t, "../README.md", bin) })
+	t.Run("on a running farm", func(t *testing.T) { runPage(t, "../README.md", bin) })
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
