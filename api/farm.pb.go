@@ -432,6 +432,7 @@ type Call struct {
 	//	*Call_ChangeSchedule
 	//	*Call_Deploy
 	//	*Call_ListDeployments
+	//	*Call_ListMethods
 	//	*Call_GetDeployment
 	//	*Call_RemoveDeployment
 	//	*Call_DrainWorker
@@ -939,6 +940,15 @@ func (x *Call) GetListDeployments() *ListDeployments {
 	return nil
 }
 
+func (x *Call) GetListMethods() *ListMethods {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListMethods); ok {
+			return x.ListMethods
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetGetDeployment() *GetDeployment {
 	if x != nil {
 		if x, ok := x.Op.(*Call_GetDeployment); ok {
@@ -1271,6 +1281,10 @@ type Call_ListDeployments struct {
 	ListDeployments *ListDeployments `protobuf:"bytes,1901,opt,name=list_deployments,json=listDeployments,proto3,oneof"`
 }
 
+type Call_ListMethods struct {
+	ListMethods *ListMethods `protobuf:"bytes,124,opt,name=list_methods,json=listMethods,proto3,oneof"`
+}
+
 type Call_GetDeployment struct {
 	GetDeployment *GetDeployment `protobuf:"bytes,1902,opt,name=get_deployment,json=getDeployment,proto3,oneof"`
 }
@@ -1426,6 +1440,8 @@ func (*Call_ChangeSchedule) isCall_Op() {}
 func (*Call_Deploy) isCall_Op() {}
 
 func (*Call_ListDeployments) isCall_Op() {}
+
+func (*Call_ListMethods) isCall_Op() {}
 
 func (*Call_GetDeployment) isCall_Op() {}
 
@@ -1900,7 +1916,7 @@ type Reply_Schedules struct {
 }
 
 type Reply_Deployment struct {
-	Deployment *Deployment `protobuf:"bytes,1900,opt,name=deployment,proto3,oneof"` // for Deploy, GetDeployment and RemoveDeployment
+	Deployment *Deployment `protobuf:"bytes,1900,opt,name=deployment,proto3,oneof"` // for Deploy, GetDeployment, ListMethods and RemoveDeployment
 }
 
 type Reply_Deployments struct {
@@ -3456,11 +3472,17 @@ type Deployment struct {
 	By      string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // token that has deployed it, and whose rights its subtasks have
 	Source  string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`    // for people: the import path of the package
 	// The program with its files, grants, labels, arguments and resources, as for a task. It has no other options, and calls nothing.
-	Program       *Submit       `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
-	Methods       []string      `protobuf:"bytes,7,rep,name=methods,proto3" json:"methods,omitempty"`         // sorted names such as Account.Deposit
-	Description   []byte        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"` // of the fields and methods, which clients compare; only in Deploy and in the reply to GetDeployment
-	Restores      uint64        `protobuf:"varint,9,opt,name=restores,proto3" json:"restores,omitempty"`      // for a rollback: the version that it repeats
-	Earlier       []*Deployment `protobuf:"bytes,10,rep,name=earlier,proto3" json:"earlier,omitempty"`        // the kept versions before it, the newest first; only in the reply to GetDeployment
+	Program     *Submit       `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
+	Methods     []string      `protobuf:"bytes,7,rep,name=methods,proto3" json:"methods,omitempty"`         // sorted names such as Account.Deposit
+	Description []byte        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"` // of the fields and methods, which clients compare; only in Deploy and in the reply to GetDeployment
+	Restores    uint64        `protobuf:"varint,9,opt,name=restores,proto3" json:"restores,omitempty"`      // for a rollback: the version that it repeats
+	Earlier     []*Deployment `protobuf:"bytes,10,rep,name=earlier,proto3" json:"earlier,omitempty"`        // the kept versions before it, the newest first; only in the reply to GetDeployment
+	// The following fields need feature level 8.
+	Type          string       `protobuf:"bytes,115,opt,name=type,proto3" json:"type,omitempty"`             // the only struct whose methods it serves, or empty
+	Together      []string     `protobuf:"bytes,116,rep,name=together,proto3" json:"together,omitempty"`     // the sorted patterns that switch together, with its own; empty for a single one. The farm sets it
+	Commit        string       `protobuf:"bytes,117,opt,name=commit,proto3" json:"commit,omitempty"`         // for people: the Git commit of the source. A farm at level 7 ignores it
+	Slots         uint32       `protobuf:"varint,118,opt,name=slots,proto3" json:"slots,omitempty"`          // calls that each worker may run beside its ordinary slots, at most 1000
+	Signatures    []*Signature `protobuf:"bytes,119,rep,name=signatures,proto3" json:"signatures,omitempty"` // only in the replies to Deploy, GetDeployment and ListMethods
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3565,6 +3587,156 @@ func (x *Deployment) GetEarlier() []*Deployment {
 	return nil
 }
 
+func (x *Deployment) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *Deployment) GetTogether() []string {
+	if x != nil {
+		return x.Together
+	}
+	return nil
+}
+
+func (x *Deployment) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *Deployment) GetSlots() uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *Deployment) GetSignatures() []*Signature {
+	if x != nil {
+		return x.Signatures
+	}
+	return nil
+}
+
+// Signature describes a deployed method for its callers.
+type Signature struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`                             // such as Account.Pay
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`                                 // for people, such as "(to string, n int) error"
+	IsString      []bool                 `protobuf:"varint,3,rep,packed,name=is_string,json=isString,proto3" json:"is_string,omitempty"` // for each parameter of a call; for a variadic one it describes the elements
+	Variadic      bool                   `protobuf:"varint,4,opt,name=variadic,proto3" json:"variadic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Signature) Reset() {
+	*x = Signature{}
+	mi := &file_farm_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Signature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Signature) ProtoMessage() {}
+
+func (x *Signature) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Signature.ProtoReflect.Descriptor instead.
+func (*Signature) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Signature) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Signature) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Signature) GetIsString() []bool {
+	if x != nil {
+		return x.IsString
+	}
+	return nil
+}
+
+func (x *Signature) GetVariadic() bool {
+	if x != nil {
+		return x.Variadic
+	}
+	return false
+}
+
+// ListMethods returns the pattern, version, type, methods and signatures of a namespace's deployment. It needs only the
+// right for that namespace. From feature level 8.
+type ListMethods struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMethods) Reset() {
+	*x = ListMethods{}
+	mi := &file_farm_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMethods) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMethods) ProtoMessage() {}
+
+func (x *ListMethods) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
+func (*ListMethods) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ListMethods) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 type DeploymentList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deployments   []*Deployment          `protobuf:"bytes,1,rep,name=deployments,proto3" json:"deployments,omitempty"`
@@ -3574,7 +3746,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3758,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3771,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{21}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -3616,15 +3788,18 @@ type Deploy struct {
 	Base       uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"`            // version with which the client has compared it, or 0 if there is none; another one is a CONFLICT
 	// Sorted methods that cannot take all arguments of that version. A waiting call or a schedule of such a method, or
 	// of one that is gone, is a CONFLICT unless force is set.
-	Changed       []string `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
-	Force         bool     `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	Changed []string `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
+	Force   bool     `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	// The pattern of a deployment that the new pattern includes and replaces. Its versions stay, and base is one of them. From level 8.
+	Widens        string    `protobuf:"bytes,115,opt,name=widens,proto3" json:"widens,omitempty"`
+	Others        []*Deploy `protobuf:"bytes,116,rep,name=others,proto3" json:"others,omitempty"` // further patterns that switch in the same step, without force and others. From level 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3811,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3824,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -3680,6 +3855,20 @@ func (x *Deploy) GetForce() bool {
 	return false
 }
 
+func (x *Deploy) GetWidens() string {
+	if x != nil {
+		return x.Widens
+	}
+	return ""
+}
+
+func (x *Deploy) GetOthers() []*Deploy {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
 // ListDeployments returns the present versions of the deployments to which the token applies, sorted by pattern.
 type ListDeployments struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3689,7 +3878,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3890,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3903,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 type GetDeployment struct {
@@ -3727,7 +3916,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3739,7 +3928,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3752,7 +3941,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -3780,7 +3969,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3792,7 +3981,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3805,7 +3994,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -3837,7 +4026,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +4038,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +4051,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Unique) GetKey() string {
@@ -3896,7 +4085,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +4097,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4110,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListQueues) GetName() string {
@@ -3946,7 +4135,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4147,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4160,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4028,7 +4217,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4040,7 +4229,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4053,7 +4242,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4086,7 +4275,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4287,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4300,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4143,7 +4332,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4344,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4357,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Queue) GetName() string {
@@ -4280,7 +4469,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4481,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4494,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -4339,7 +4528,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4351,7 +4540,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4364,7 +4553,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Wait) GetId() string {
@@ -4390,7 +4579,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4402,7 +4591,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4415,7 +4604,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Cancel) GetId() string {
@@ -4436,7 +4625,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4637,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4650,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetTask) GetId() string {
@@ -4504,7 +4693,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4516,7 +4705,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4529,7 +4718,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -4620,7 +4809,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4821,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4834,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -4700,7 +4889,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4712,7 +4901,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4725,7 +4914,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetKey) GetId() string {
@@ -4823,7 +5012,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4835,7 +5024,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4848,7 +5037,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -4883,7 +5072,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5084,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5097,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -4942,7 +5131,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4954,7 +5143,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4967,7 +5156,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -4994,7 +5183,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5006,7 +5195,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5019,7 +5208,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5045,7 +5234,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5057,7 +5246,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5070,7 +5259,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5094,7 +5283,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5295,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5308,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5163,7 +5352,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5175,7 +5364,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5188,7 +5377,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5225,7 +5414,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5426,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5439,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5288,7 +5477,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5489,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5502,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5355,7 +5544,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5556,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5569,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -5411,7 +5600,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5423,7 +5612,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5436,7 +5625,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Finding) GetCode() string {
@@ -5485,7 +5674,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5686,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5699,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *OpenJob) GetId() string {
@@ -5565,7 +5754,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5766,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5779,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -5733,7 +5922,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5745,7 +5934,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5758,7 +5947,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -5808,7 +5997,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +6009,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +6022,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FileID) GetPath() string {
@@ -5868,7 +6057,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5880,7 +6069,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5893,7 +6082,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SealJob) GetId() string {
@@ -5928,7 +6117,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6129,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6142,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetJob) GetId() string {
@@ -5996,7 +6185,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6008,7 +6197,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6021,7 +6210,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6077,7 +6266,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6089,7 +6278,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6102,7 +6291,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6131,7 +6320,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6143,7 +6332,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6156,7 +6345,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6192,7 +6381,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6204,7 +6393,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6217,7 +6406,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6281,7 +6470,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6293,7 +6482,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6306,7 +6495,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6342,7 +6531,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6354,7 +6543,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6367,7 +6556,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Receipt) GetKey() string {
@@ -6396,7 +6585,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6408,7 +6597,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6421,7 +6610,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListJobs) GetState() string {
@@ -6455,7 +6644,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6467,7 +6656,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6480,7 +6669,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -6508,7 +6697,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +6709,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +6722,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -6561,7 +6750,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6573,7 +6762,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6586,7 +6775,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -6685,7 +6874,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6886,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6899,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Task) GetId() string {
@@ -7203,7 +7392,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7404,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7417,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7286,7 +7475,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7487,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7500,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TaskError) GetKind() string {
@@ -7379,7 +7568,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7391,7 +7580,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7404,7 +7593,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -7595,7 +7784,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7607,7 +7796,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7620,7 +7809,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -7662,7 +7851,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7674,7 +7863,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7687,7 +7876,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -7715,7 +7904,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7727,7 +7916,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7740,7 +7929,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -7778,7 +7967,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7790,7 +7979,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7803,7 +7992,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Failure) GetTask() string {
@@ -7864,7 +8053,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7876,7 +8065,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7889,7 +8078,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -7945,7 +8134,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7957,7 +8146,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7970,7 +8159,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8007,7 +8196,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8208,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8221,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8099,7 +8288,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8111,7 +8300,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8124,7 +8313,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 type Overview struct {
@@ -8146,7 +8335,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8347,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8360,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -8269,7 +8458,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8470,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8483,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -8380,7 +8569,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8581,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8594,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -8460,7 +8649,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8472,7 +8661,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8485,7 +8674,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -8566,7 +8755,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8578,7 +8767,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8591,7 +8780,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -8648,7 +8837,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8849,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8862,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -8725,7 +8914,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +8926,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +8939,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -8853,7 +9042,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8865,7 +9054,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8878,7 +9067,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetWork) GetTask() string {
@@ -8900,7 +9089,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8912,7 +9101,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8925,7 +9114,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -8965,7 +9154,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8977,7 +9166,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8990,7 +9179,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9009,7 +9198,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9021,7 +9210,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9034,7 +9223,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -9056,7 +9245,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9257,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9270,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -9123,7 +9312,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9135,7 +9324,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9148,7 +9337,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ItemChange) GetName() string {
@@ -9187,7 +9376,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9388,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9401,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -9262,7 +9451,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9274,7 +9463,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9287,7 +9476,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -9356,7 +9545,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9368,7 +9557,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9381,7 +9570,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -9419,7 +9608,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9431,7 +9620,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9444,7 +9633,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Namespace) GetName() string {
@@ -9549,7 +9738,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9561,7 +9750,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9574,7 +9763,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -9605,7 +9794,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9617,7 +9806,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9630,7 +9819,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -9687,7 +9876,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +9888,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +9901,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -9742,7 +9931,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9754,7 +9943,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9767,7 +9956,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -9796,7 +9985,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9808,7 +9997,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9821,7 +10010,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9863,7 +10052,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9875,7 +10064,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9888,7 +10077,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Declaration) GetName() string {
@@ -9977,7 +10166,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9989,7 +10178,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10002,7 +10191,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Job) GetId() string {
@@ -10390,7 +10579,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10402,7 +10591,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10415,7 +10604,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobWorker) GetId() string {
@@ -10473,7 +10662,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10485,7 +10674,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10498,7 +10687,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Straggler) GetJob() string {
@@ -10595,7 +10784,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10607,7 +10796,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10620,7 +10809,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *JobWait) GetCause() string {
@@ -10690,7 +10879,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10702,7 +10891,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +10904,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10735,7 +10924,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10747,7 +10936,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10760,7 +10949,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10807,7 +10996,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10819,7 +11008,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10832,7 +11021,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Status) GetLeader() string {
@@ -10995,7 +11184,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11007,7 +11196,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11020,7 +11209,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -11061,7 +11250,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11073,7 +11262,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11086,7 +11275,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -11118,7 +11307,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11130,7 +11319,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11143,7 +11332,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Problem) GetKind() string {
@@ -11200,7 +11389,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +11401,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +11414,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -11266,7 +11455,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11278,7 +11467,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11291,7 +11480,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -11344,7 +11533,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11356,7 +11545,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11369,7 +11558,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -11603,7 +11792,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11615,7 +11804,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11628,7 +11817,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -11680,7 +11869,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11692,7 +11881,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11705,7 +11894,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11758,7 +11947,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11770,7 +11959,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11783,7 +11972,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 type FenceRequest struct {
@@ -11795,7 +11984,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11807,7 +11996,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11820,7 +12009,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11839,7 +12028,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11851,7 +12040,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11864,7 +12053,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11882,7 +12071,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11894,7 +12083,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11907,7 +12096,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 type TidyReply struct {
@@ -11918,7 +12107,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11930,7 +12119,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11943,7 +12132,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -11958,7 +12147,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11970,7 +12159,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11983,7 +12172,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -12028,7 +12217,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12040,7 +12229,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12053,7 +12242,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12189,7 +12378,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12201,7 +12390,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12214,7 +12403,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SetAside) GetWork() string {
@@ -12263,7 +12452,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12275,7 +12464,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12288,7 +12477,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -12327,7 +12516,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12339,7 +12528,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12352,7 +12541,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -12439,7 +12628,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12451,7 +12640,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12464,7 +12653,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Output) GetTask() string {
@@ -12515,7 +12704,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12527,7 +12716,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12540,7 +12729,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Progress) GetTask() string {
@@ -12601,7 +12790,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12613,7 +12802,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12626,7 +12815,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12742,7 +12931,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12754,7 +12943,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12767,7 +12956,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12855,7 +13044,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12867,7 +13056,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12880,7 +13069,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12936,7 +13125,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12948,7 +13137,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12961,7 +13150,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -12987,7 +13176,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12999,7 +13188,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13012,7 +13201,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -13052,7 +13241,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13064,7 +13253,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13077,7 +13266,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13204,7 +13393,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13216,7 +13405,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13229,7 +13418,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -13264,7 +13453,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13276,7 +13465,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13289,7 +13478,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -13314,7 +13503,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13326,7 +13515,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13339,7 +13528,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 type Location struct {
@@ -13355,7 +13544,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13367,7 +13556,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13380,7 +13569,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Location) GetCluster() string {
@@ -13428,7 +13617,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13440,7 +13629,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13453,7 +13642,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Piece) GetData() []byte {
@@ -13477,7 +13666,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13489,7 +13678,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13502,7 +13691,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -13560,7 +13749,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13572,7 +13761,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13585,7 +13774,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Complete) GetTask() string {
@@ -13750,7 +13939,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +13951,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +13964,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13832,7 +14021,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13844,7 +14033,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13857,7 +14046,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Item) GetKey() string {
@@ -13899,7 +14088,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +14100,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +14113,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -13958,7 +14147,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13970,7 +14159,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13983,7 +14172,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -14032,7 +14221,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14044,7 +14233,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14057,7 +14246,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Executable) GetArch() string {
@@ -14085,7 +14274,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14097,7 +14286,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14110,7 +14299,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -14145,7 +14334,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14157,7 +14346,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14170,7 +14359,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14206,7 +14395,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14218,7 +14407,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14231,7 +14420,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -14272,7 +14461,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14284,7 +14473,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14297,7 +14486,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -14325,7 +14514,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14337,7 +14526,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14350,7 +14539,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -14386,7 +14575,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14398,7 +14587,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14411,7 +14600,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -14452,7 +14641,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14464,7 +14653,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14477,7 +14666,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -14508,7 +14697,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14520,7 +14709,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14533,7 +14722,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -14711,7 +14900,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14723,7 +14912,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14736,7 +14925,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14812,16 +15001,17 @@ type Assign struct {
 	Folder      string `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`    // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
-	Deployment    string `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	MayRemove     bool   `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
-	OtherCode     string `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
+	Deployment    string   `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Receivers     []string `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                    // for a cell: the structs whose deployed methods its namespace runs
+	MayRemove     bool     `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
+	OtherCode     string   `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14833,7 +15023,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14846,7 +15036,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Assign) GetTask() string {
@@ -15136,6 +15326,13 @@ func (x *Assign) GetDeployment() string {
 	return ""
 }
 
+func (x *Assign) GetReceivers() []string {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
 func (x *Assign) GetMayRemove() bool {
 	if x != nil {
 		return x.MayRemove
@@ -15165,7 +15362,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15177,7 +15374,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15190,7 +15387,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Dependency) GetTask() string {
@@ -15249,7 +15446,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15458,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15471,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -15314,7 +15511,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15326,7 +15523,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15339,7 +15536,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Shared) GetOwn() string {
@@ -15388,7 +15585,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15400,7 +15597,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15413,7 +15610,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -15442,7 +15639,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15454,7 +15651,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15467,7 +15664,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -15503,7 +15700,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15515,7 +15712,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15528,7 +15725,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -15565,7 +15762,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15577,7 +15774,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15590,7 +15787,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -15637,7 +15834,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15649,7 +15846,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15662,7 +15859,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Commit) GetId() string {
@@ -15705,7 +15902,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15717,7 +15914,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15730,7 +15927,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15781,7 +15978,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15793,7 +15990,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15806,7 +16003,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15848,7 +16045,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15860,7 +16057,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15873,7 +16070,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15901,7 +16098,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15913,7 +16110,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15926,7 +16123,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15959,7 +16156,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15971,7 +16168,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15984,7 +16181,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -16043,7 +16240,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16055,7 +16252,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16068,7 +16265,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -16122,7 +16319,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16134,7 +16331,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16147,7 +16344,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 type RemoveRequest struct {
@@ -16159,7 +16356,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16171,7 +16368,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16184,7 +16381,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -16205,7 +16402,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16217,7 +16414,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16230,7 +16427,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -16262,7 +16459,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16274,7 +16471,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16287,7 +16484,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 type TrustReply struct {
@@ -16299,7 +16496,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16311,7 +16508,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16324,7 +16521,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -16348,7 +16545,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16360,7 +16557,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16373,7 +16570,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Security) GetMode() string {
@@ -16426,7 +16623,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16438,7 +16635,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16451,7 +16648,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Token) GetId() string {
@@ -16557,7 +16754,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16569,7 +16766,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16582,7 +16779,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -16616,7 +16813,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16628,7 +16825,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16641,7 +16838,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -16660,7 +16857,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16672,7 +16869,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16685,7 +16882,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16704,7 +16901,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16716,7 +16913,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16729,7 +16926,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16751,7 +16948,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16763,7 +16960,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16776,7 +16973,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16803,7 +17000,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16815,7 +17012,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16828,7 +17025,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16848,7 +17045,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16860,7 +17057,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16873,7 +17070,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16892,7 +17089,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16904,7 +17101,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16917,7 +17114,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16941,7 +17138,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16953,7 +17150,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16966,7 +17163,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -17021,7 +17218,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17033,7 +17230,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17046,7 +17243,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -17065,7 +17262,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17077,7 +17274,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17090,7 +17287,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -17103,7 +17300,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17115,7 +17312,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17128,7 +17325,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -17150,7 +17347,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17162,7 +17359,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17175,7 +17372,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Enroll) GetNode() string {
@@ -17208,7 +17405,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17220,7 +17417,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17233,7 +17430,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -17246,7 +17443,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17258,7 +17455,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17271,7 +17468,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17290,7 +17487,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xdf\x1b\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x9a\x1c\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -17350,7 +17547,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0elist_schedules\x18r \x01(\v2\x16.farm.v1.ListSchedulesH\x00R\rlistSchedules\x12B\n" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12*\n" +
 	"\x06deploy\x18\xec\x0e \x01(\v2\x0f.farm.v1.DeployH\x00R\x06deploy\x12F\n" +
-	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x12@\n" +
+	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x129\n" +
+	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x12@\n" +
 	"\x0eget_deployment\x18\xee\x0e \x01(\v2\x16.farm.v1.GetDeploymentH\x00R\rgetDeployment\x12I\n" +
 	"\x11remove_deployment\x18\xef\x0e \x01(\v2\x19.farm.v1.RemoveDeploymentH\x00R\x10removeDeployment\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
@@ -17555,7 +17753,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eChangeSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\tR\x06change\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\xb4\x02\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xc6\x03\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
@@ -17568,16 +17766,32 @@ const file_farm_proto_rawDesc = "" +
 	"\vdescription\x18\b \x01(\fR\vdescription\x12\x1a\n" +
 	"\brestores\x18\t \x01(\x04R\brestores\x12-\n" +
 	"\aearlier\x18\n" +
-	" \x03(\v2\x13.farm.v1.DeploymentR\aearlier\"G\n" +
+	" \x03(\v2\x13.farm.v1.DeploymentR\aearlier\x12\x12\n" +
+	"\x04type\x18s \x01(\tR\x04type\x12\x1a\n" +
+	"\btogether\x18t \x03(\tR\btogether\x12\x16\n" +
+	"\x06commit\x18u \x01(\tR\x06commit\x12\x14\n" +
+	"\x05slots\x18v \x01(\rR\x05slots\x122\n" +
+	"\n" +
+	"signatures\x18w \x03(\v2\x12.farm.v1.SignatureR\n" +
+	"signatures\"p\n" +
+	"\tSignature\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1b\n" +
+	"\tis_string\x18\x03 \x03(\bR\bisString\x12\x1a\n" +
+	"\bvariadic\x18\x04 \x01(\bR\bvariadic\"+\n" +
+	"\vListMethods\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"G\n" +
 	"\x0eDeploymentList\x125\n" +
-	"\vdeployments\x18\x01 \x03(\v2\x13.farm.v1.DeploymentR\vdeployments\"\x81\x01\n" +
+	"\vdeployments\x18\x01 \x03(\v2\x13.farm.v1.DeploymentR\vdeployments\"\xc2\x01\n" +
 	"\x06Deploy\x123\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x13.farm.v1.DeploymentR\n" +
 	"deployment\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x18\n" +
 	"\achanged\x18\x03 \x03(\tR\achanged\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"\x11\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\x12\x16\n" +
+	"\x06widens\x18s \x01(\tR\x06widens\x12'\n" +
+	"\x06others\x18t \x03(\v2\x0f.farm.v1.DeployR\x06others\"\x11\n" +
 	"\x0fListDeployments\"C\n" +
 	"\rGetDeployment\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
@@ -18588,7 +18802,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xd0\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xee\n" +
 	"\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -18636,7 +18850,8 @@ const file_farm_proto_rawDesc = "" +
 	"\acluster\x18\xe8\a \x01(\tR\acluster\x12\x1f\n" +
 	"\n" +
 	"deployment\x18\xec\x0e \x01(\tR\n" +
-	"deployment\x12\x1e\n" +
+	"deployment\x12\x1c\n" +
+	"\treceivers\x18s \x03(\tR\treceivers\x12\x1e\n" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
 	"\n" +
@@ -18871,7 +19086,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 201)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 203)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18898,506 +19113,511 @@ var file_farm_proto_goTypes = []any{
 	(*ListSchedules)(nil),     // 22: farm.v1.ListSchedules
 	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
 	(*Deployment)(nil),        // 24: farm.v1.Deployment
-	(*DeploymentList)(nil),    // 25: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 26: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 27: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 28: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 29: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 30: farm.v1.Unique
-	(*ListQueues)(nil),        // 31: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 32: farm.v1.SetQueue
-	(*Rate)(nil),              // 33: farm.v1.Rate
-	(*QueueList)(nil),         // 34: farm.v1.QueueList
-	(*Queue)(nil),             // 35: farm.v1.Queue
-	(*QueueKey)(nil),          // 36: farm.v1.QueueKey
-	(*Wait)(nil),              // 37: farm.v1.Wait
-	(*Cancel)(nil),            // 38: farm.v1.Cancel
-	(*GetTask)(nil),           // 39: farm.v1.GetTask
-	(*ListTasks)(nil),         // 40: farm.v1.ListTasks
-	(*GetKey)(nil),            // 41: farm.v1.GetKey
-	(*SetKey)(nil),            // 42: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 43: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 44: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 45: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 46: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 47: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 48: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 49: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 50: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 51: farm.v1.CheckCode
-	(*Findings)(nil),          // 52: farm.v1.Findings
-	(*Finding)(nil),           // 53: farm.v1.Finding
-	(*OpenJob)(nil),           // 54: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 55: farm.v1.JobSpec
-	(*Here)(nil),              // 56: farm.v1.Here
-	(*FileID)(nil),            // 57: farm.v1.FileID
-	(*SealJob)(nil),           // 58: farm.v1.SealJob
-	(*GetJob)(nil),            // 59: farm.v1.GetJob
-	(*LimitJob)(nil),          // 60: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 61: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 62: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 63: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 64: farm.v1.JobLimits
-	(*Receipt)(nil),           // 65: farm.v1.Receipt
-	(*ListJobs)(nil),          // 66: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 67: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 68: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 69: farm.v1.StopWorker
-	(*Task)(nil),              // 70: farm.v1.Task
-	(*AttemptLog)(nil),        // 71: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 72: farm.v1.TaskError
-	(*Outcome)(nil),           // 73: farm.v1.Outcome
-	(*SlowStep)(nil),          // 74: farm.v1.SlowStep
-	(*InputError)(nil),        // 75: farm.v1.InputError
-	(*FailureList)(nil),       // 76: farm.v1.FailureList
-	(*Failure)(nil),           // 77: farm.v1.Failure
-	(*TaskList)(nil),          // 78: farm.v1.TaskList
-	(*InputRange)(nil),        // 79: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 80: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 81: farm.v1.GetOverview
-	(*Overview)(nil),          // 82: farm.v1.Overview
-	(*QueueActivity)(nil),     // 83: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 84: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 85: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 86: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 87: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 88: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 89: farm.v1.GetWork
-	(*TaskWork)(nil),          // 90: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 91: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 92: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 93: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 94: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 95: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 96: farm.v1.Variable
-	(*NamespaceList)(nil),     // 97: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 98: farm.v1.Namespace
-	(*History)(nil),           // 99: farm.v1.History
-	(*Version)(nil),           // 100: farm.v1.Version
-	(*ListMessages)(nil),      // 101: farm.v1.ListMessages
-	(*MessageList)(nil),       // 102: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 103: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 104: farm.v1.Declaration
-	(*Job)(nil),               // 105: farm.v1.Job
-	(*JobWorker)(nil),         // 106: farm.v1.JobWorker
-	(*Straggler)(nil),         // 107: farm.v1.Straggler
-	(*JobWait)(nil),           // 108: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 109: farm.v1.RemoveJob
-	(*JobList)(nil),           // 110: farm.v1.JobList
-	(*Status)(nil),            // 111: farm.v1.Status
-	(*Retention)(nil),         // 112: farm.v1.Retention
-	(*QueueRetention)(nil),    // 113: farm.v1.QueueRetention
-	(*Problem)(nil),           // 114: farm.v1.Problem
-	(*LimitUsage)(nil),        // 115: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 116: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 117: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 118: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 119: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 120: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 121: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 122: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 123: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 124: farm.v1.TidyReply
-	(*Mark)(nil),              // 125: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 126: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 127: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 128: farm.v1.WatchRequest
-	(*Event)(nil),             // 129: farm.v1.Event
-	(*Output)(nil),            // 130: farm.v1.Output
-	(*Progress)(nil),          // 131: farm.v1.Progress
-	(*FromWorker)(nil),        // 132: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 133: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 134: farm.v1.CheckpointReply
-	(*Use)(nil),               // 135: farm.v1.Use
-	(*Slots)(nil),             // 136: farm.v1.Slots
-	(*Hello)(nil),             // 137: farm.v1.Hello
-	(*Resources)(nil),         // 138: farm.v1.Resources
-	(*Usage)(nil),             // 139: farm.v1.Usage
-	(*LocateRequest)(nil),     // 140: farm.v1.LocateRequest
-	(*Location)(nil),          // 141: farm.v1.Location
-	(*Piece)(nil),             // 142: farm.v1.Piece
-	(*AttemptRef)(nil),        // 143: farm.v1.AttemptRef
-	(*Complete)(nil),          // 144: farm.v1.Complete
-	(*Condition)(nil),         // 145: farm.v1.Condition
-	(*Item)(nil),              // 146: farm.v1.Item
-	(*Manifest)(nil),          // 147: farm.v1.Manifest
-	(*Attachments)(nil),       // 148: farm.v1.Attachments
-	(*Executable)(nil),        // 149: farm.v1.Executable
-	(*OfferParts)(nil),        // 150: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 151: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 152: farm.v1.PutParts
-	(*PartsKept)(nil),         // 153: farm.v1.PartsKept
-	(*GetParts)(nil),          // 154: farm.v1.GetParts
-	(*PartsFound)(nil),        // 155: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 156: farm.v1.ToWorker
-	(*Instruction)(nil),       // 157: farm.v1.Instruction
-	(*Welcome)(nil),           // 158: farm.v1.Welcome
-	(*Assign)(nil),            // 159: farm.v1.Assign
-	(*Dependency)(nil),        // 160: farm.v1.Dependency
-	(*Load)(nil),              // 161: farm.v1.Load
-	(*Shared)(nil),            // 162: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 163: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 164: farm.v1.Stamp
-	(*Access)(nil),            // 165: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 166: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 167: farm.v1.Commit
-	(*ReadVariables)(nil),     // 168: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 169: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 170: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 171: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 172: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 173: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 174: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 175: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 176: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 177: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 178: farm.v1.TrustReply
-	(*Security)(nil),          // 179: farm.v1.Security
-	(*Token)(nil),             // 180: farm.v1.Token
-	(*CreateToken)(nil),       // 181: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 182: farm.v1.ListTokens
-	(*TokenList)(nil),         // 183: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 184: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 185: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 186: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 187: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 188: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 189: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 190: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 191: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 192: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 193: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 194: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 195: farm.v1.BackupData
-	nil,                       // 196: farm.v1.Work.ArgsEntry
-	nil,                       // 197: farm.v1.Work.FilesEntry
-	nil,                       // 198: farm.v1.Submit.ResourcesEntry
-	nil,                       // 199: farm.v1.JobSpec.FilesEntry
-	nil,                       // 200: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 201: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 202: farm.v1.Overview.TasksEntry
-	nil,                       // 203: farm.v1.TaskWork.FilesEntry
-	nil,                       // 204: farm.v1.Resources.CountedEntry
+	(*Signature)(nil),         // 25: farm.v1.Signature
+	(*ListMethods)(nil),       // 26: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 27: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 28: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 29: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 30: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 31: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 32: farm.v1.Unique
+	(*ListQueues)(nil),        // 33: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 34: farm.v1.SetQueue
+	(*Rate)(nil),              // 35: farm.v1.Rate
+	(*QueueList)(nil),         // 36: farm.v1.QueueList
+	(*Queue)(nil),             // 37: farm.v1.Queue
+	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
+	(*Wait)(nil),              // 39: farm.v1.Wait
+	(*Cancel)(nil),            // 40: farm.v1.Cancel
+	(*GetTask)(nil),           // 41: farm.v1.GetTask
+	(*ListTasks)(nil),         // 42: farm.v1.ListTasks
+	(*GetKey)(nil),            // 43: farm.v1.GetKey
+	(*SetKey)(nil),            // 44: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 45: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 46: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 47: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 48: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 49: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 50: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 51: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 52: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 53: farm.v1.CheckCode
+	(*Findings)(nil),          // 54: farm.v1.Findings
+	(*Finding)(nil),           // 55: farm.v1.Finding
+	(*OpenJob)(nil),           // 56: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 57: farm.v1.JobSpec
+	(*Here)(nil),              // 58: farm.v1.Here
+	(*FileID)(nil),            // 59: farm.v1.FileID
+	(*SealJob)(nil),           // 60: farm.v1.SealJob
+	(*GetJob)(nil),            // 61: farm.v1.GetJob
+	(*LimitJob)(nil),          // 62: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 63: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 64: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 65: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 66: farm.v1.JobLimits
+	(*Receipt)(nil),           // 67: farm.v1.Receipt
+	(*ListJobs)(nil),          // 68: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 69: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 70: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 71: farm.v1.StopWorker
+	(*Task)(nil),              // 72: farm.v1.Task
+	(*AttemptLog)(nil),        // 73: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 74: farm.v1.TaskError
+	(*Outcome)(nil),           // 75: farm.v1.Outcome
+	(*SlowStep)(nil),          // 76: farm.v1.SlowStep
+	(*InputError)(nil),        // 77: farm.v1.InputError
+	(*FailureList)(nil),       // 78: farm.v1.FailureList
+	(*Failure)(nil),           // 79: farm.v1.Failure
+	(*TaskList)(nil),          // 80: farm.v1.TaskList
+	(*InputRange)(nil),        // 81: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 82: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 83: farm.v1.GetOverview
+	(*Overview)(nil),          // 84: farm.v1.Overview
+	(*QueueActivity)(nil),     // 85: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 86: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 87: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 88: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 89: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 90: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 91: farm.v1.GetWork
+	(*TaskWork)(nil),          // 92: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 93: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 94: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 95: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 96: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 97: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 98: farm.v1.Variable
+	(*NamespaceList)(nil),     // 99: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 100: farm.v1.Namespace
+	(*History)(nil),           // 101: farm.v1.History
+	(*Version)(nil),           // 102: farm.v1.Version
+	(*ListMessages)(nil),      // 103: farm.v1.ListMessages
+	(*MessageList)(nil),       // 104: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 105: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 106: farm.v1.Declaration
+	(*Job)(nil),               // 107: farm.v1.Job
+	(*JobWorker)(nil),         // 108: farm.v1.JobWorker
+	(*Straggler)(nil),         // 109: farm.v1.Straggler
+	(*JobWait)(nil),           // 110: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 111: farm.v1.RemoveJob
+	(*JobList)(nil),           // 112: farm.v1.JobList
+	(*Status)(nil),            // 113: farm.v1.Status
+	(*Retention)(nil),         // 114: farm.v1.Retention
+	(*QueueRetention)(nil),    // 115: farm.v1.QueueRetention
+	(*Problem)(nil),           // 116: farm.v1.Problem
+	(*LimitUsage)(nil),        // 117: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 118: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 119: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 120: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 121: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 122: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 123: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 124: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 125: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 126: farm.v1.TidyReply
+	(*Mark)(nil),              // 127: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 128: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 129: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 130: farm.v1.WatchRequest
+	(*Event)(nil),             // 131: farm.v1.Event
+	(*Output)(nil),            // 132: farm.v1.Output
+	(*Progress)(nil),          // 133: farm.v1.Progress
+	(*FromWorker)(nil),        // 134: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 135: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 136: farm.v1.CheckpointReply
+	(*Use)(nil),               // 137: farm.v1.Use
+	(*Slots)(nil),             // 138: farm.v1.Slots
+	(*Hello)(nil),             // 139: farm.v1.Hello
+	(*Resources)(nil),         // 140: farm.v1.Resources
+	(*Usage)(nil),             // 141: farm.v1.Usage
+	(*LocateRequest)(nil),     // 142: farm.v1.LocateRequest
+	(*Location)(nil),          // 143: farm.v1.Location
+	(*Piece)(nil),             // 144: farm.v1.Piece
+	(*AttemptRef)(nil),        // 145: farm.v1.AttemptRef
+	(*Complete)(nil),          // 146: farm.v1.Complete
+	(*Condition)(nil),         // 147: farm.v1.Condition
+	(*Item)(nil),              // 148: farm.v1.Item
+	(*Manifest)(nil),          // 149: farm.v1.Manifest
+	(*Attachments)(nil),       // 150: farm.v1.Attachments
+	(*Executable)(nil),        // 151: farm.v1.Executable
+	(*OfferParts)(nil),        // 152: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 153: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 154: farm.v1.PutParts
+	(*PartsKept)(nil),         // 155: farm.v1.PartsKept
+	(*GetParts)(nil),          // 156: farm.v1.GetParts
+	(*PartsFound)(nil),        // 157: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 158: farm.v1.ToWorker
+	(*Instruction)(nil),       // 159: farm.v1.Instruction
+	(*Welcome)(nil),           // 160: farm.v1.Welcome
+	(*Assign)(nil),            // 161: farm.v1.Assign
+	(*Dependency)(nil),        // 162: farm.v1.Dependency
+	(*Load)(nil),              // 163: farm.v1.Load
+	(*Shared)(nil),            // 164: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 165: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 166: farm.v1.Stamp
+	(*Access)(nil),            // 167: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 168: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 169: farm.v1.Commit
+	(*ReadVariables)(nil),     // 170: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 171: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 172: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 173: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 174: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 175: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 176: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 177: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 178: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 179: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 180: farm.v1.TrustReply
+	(*Security)(nil),          // 181: farm.v1.Security
+	(*Token)(nil),             // 182: farm.v1.Token
+	(*CreateToken)(nil),       // 183: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 184: farm.v1.ListTokens
+	(*TokenList)(nil),         // 185: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 186: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 187: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 188: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 189: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 190: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 191: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 192: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 193: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 194: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 195: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 196: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 197: farm.v1.BackupData
+	nil,                       // 198: farm.v1.Work.ArgsEntry
+	nil,                       // 199: farm.v1.Work.FilesEntry
+	nil,                       // 200: farm.v1.Submit.ResourcesEntry
+	nil,                       // 201: farm.v1.JobSpec.FilesEntry
+	nil,                       // 202: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 203: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 204: farm.v1.Overview.TasksEntry
+	nil,                       // 205: farm.v1.TaskWork.FilesEntry
+	nil,                       // 206: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	37,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	38,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	39,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	40,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	80,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	81,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	86,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	89,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	91,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	95,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	101, // 13: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	41,  // 14: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	42,  // 15: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	43,  // 16: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	44,  // 17: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	45,  // 18: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	46,  // 19: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	47,  // 20: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	48,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	49,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	50,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	168, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	167, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	51,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	54,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	58,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	59,  // 29: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	61,  // 30: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	60,  // 31: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	109, // 32: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	65,  // 33: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	66,  // 34: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	62,  // 35: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	63,  // 36: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	67,  // 37: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	31,  // 38: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	32,  // 39: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	41,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	42,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	82,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	83,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	88,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	91,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	93,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	97,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	103, // 13: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	43,  // 14: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	44,  // 15: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	45,  // 16: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	46,  // 17: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	47,  // 18: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	48,  // 19: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	49,  // 20: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	50,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	51,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	52,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	170, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	169, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	53,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	56,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	60,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	61,  // 29: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	63,  // 30: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	62,  // 31: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	111, // 32: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	67,  // 33: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	68,  // 34: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	64,  // 35: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	65,  // 36: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	69,  // 37: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	33,  // 38: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	34,  // 39: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	13,  // 40: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
 	14,  // 41: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
 	20,  // 42: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
 	21,  // 43: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	22,  // 44: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	23,  // 45: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	26,  // 46: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	27,  // 47: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 48: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	29,  // 49: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	68,  // 50: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	69,  // 51: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 52: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	181, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	182, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	184, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	186, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	185, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	187, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	190, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	191, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	192, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	193, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	116, // 63: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 64: farm.v1.Reply.error:type_name -> farm.v1.Error
-	70,  // 65: farm.v1.Reply.task:type_name -> farm.v1.Task
-	78,  // 66: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	82,  // 67: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	87,  // 68: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	90,  // 69: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	92,  // 70: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	102, // 71: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	96,  // 72: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	169, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	97,  // 74: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	98,  // 75: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	99,  // 76: farm.v1.Reply.history:type_name -> farm.v1.History
-	52,  // 77: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	105, // 78: farm.v1.Reply.job:type_name -> farm.v1.Job
-	110, // 79: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	76,  // 80: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	65,  // 81: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	111, // 82: farm.v1.Reply.status:type_name -> farm.v1.Status
-	34,  // 83: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 84: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 85: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 86: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	25,  // 87: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	126, // 88: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 89: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	179, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
-	183, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	188, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 93: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 94: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	196, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	42,  // 96: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	197, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	79,  // 98: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 99: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 100: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 101: farm.v1.Submit.work:type_name -> farm.v1.Work
-	30,  // 102: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	198, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	148, // 104: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 105: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 106: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 107: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 108: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 109: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 110: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 111: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	24,  // 112: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 113: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	33,  // 114: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	33,  // 115: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	35,  // 116: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	33,  // 117: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	33,  // 118: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	36,  // 119: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	147, // 120: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	146, // 121: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	53,  // 122: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	55,  // 123: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	199, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	148, // 125: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	200, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	56,  // 127: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	57,  // 128: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	57,  // 129: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	72,  // 130: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	75,  // 131: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	75,  // 132: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	147, // 133: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	147, // 134: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	131, // 135: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	71,  // 136: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 137: farm.v1.Task.options:type_name -> farm.v1.Submit
-	147, // 138: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	201, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 140: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 141: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	74,  // 142: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	72,  // 143: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	139, // 144: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	72,  // 145: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	75,  // 146: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	75,  // 147: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	147, // 148: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 149: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	74,  // 150: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	72,  // 151: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	77,  // 152: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	72,  // 153: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	70,  // 154: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	79,  // 155: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	40,  // 156: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	85,  // 160: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	84,  // 161: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	107, // 162: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	88,  // 163: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	139, // 164: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 165: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	203, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	148, // 167: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	93,  // 168: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	94,  // 169: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	147, // 170: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	98,  // 171: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	103, // 172: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	104, // 173: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	146, // 174: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	100, // 175: farm.v1.History.versions:type_name -> farm.v1.Version
-	70,  // 176: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	55,  // 177: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	64,  // 178: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	108, // 179: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	107, // 180: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	106, // 181: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	105, // 182: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	117, // 183: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	126, // 184: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	35,  // 185: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	179, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
-	114, // 187: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	112, // 188: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	113, // 189: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	125, // 190: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	171, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	115, // 192: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	118, // 193: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	138, // 194: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	138, // 195: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	127, // 196: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	130, // 197: farm.v1.Event.output:type_name -> farm.v1.Output
-	131, // 198: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	70,  // 199: farm.v1.Event.task:type_name -> farm.v1.Task
-	137, // 200: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	144, // 201: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	143, // 202: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	143, // 203: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	130, // 204: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	131, // 205: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	136, // 206: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	133, // 207: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	135, // 208: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 209: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 210: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	147, // 211: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	143, // 212: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	143, // 213: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	138, // 214: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	204, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 216: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	146, // 217: farm.v1.Complete.put:type_name -> farm.v1.Item
-	73,  // 218: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 219: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	165, // 220: farm.v1.Complete.access:type_name -> farm.v1.Access
-	145, // 221: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	147, // 222: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	139, // 223: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	147, // 224: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	147, // 225: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	149, // 226: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	147, // 227: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	147, // 228: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	147, // 229: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	147, // 230: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	147, // 231: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 232: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 233: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 234: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	157, // 235: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	158, // 236: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	159, // 237: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	143, // 238: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	143, // 239: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	143, // 240: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	143, // 241: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	134, // 242: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	158, // 243: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 244: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	161, // 245: farm.v1.Assign.load:type_name -> farm.v1.Load
-	162, // 246: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	147, // 247: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	160, // 248: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	138, // 249: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	148, // 250: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	147, // 251: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	146, // 252: farm.v1.Load.items:type_name -> farm.v1.Item
-	163, // 253: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	143, // 254: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	164, // 255: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	146, // 256: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	164, // 257: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	166, // 258: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 259: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	146, // 260: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	165, // 261: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 262: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	164, // 263: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	164, // 264: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	170, // 265: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 266: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 267: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	171, // 268: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	171, // 269: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 270: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	180, // 271: farm.v1.Security.token:type_name -> farm.v1.Token
-	180, // 272: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	180, // 273: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	189, // 274: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 275: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 276: farm.v1.Farm.One:input_type -> farm.v1.Call
-	128, // 277: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	194, // 278: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	132, // 279: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	140, // 280: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	142, // 281: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	150, // 282: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	152, // 283: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	154, // 284: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	119, // 285: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	154, // 286: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	121, // 287: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	123, // 288: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	172, // 289: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	173, // 290: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	175, // 291: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	174, // 292: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	177, // 293: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 294: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 295: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	129, // 296: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	195, // 297: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	156, // 298: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	141, // 299: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	142, // 300: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	151, // 301: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	153, // 302: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	155, // 303: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	120, // 304: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	155, // 305: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	122, // 306: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	124, // 307: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	117, // 308: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	176, // 309: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	176, // 310: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	176, // 311: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	178, // 312: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	294, // [294:313] is the sub-list for method output_type
-	275, // [275:294] is the sub-list for method input_type
-	275, // [275:275] is the sub-list for extension type_name
-	275, // [275:275] is the sub-list for extension extendee
-	0,   // [0:275] is the sub-list for field type_name
+	28,  // 46: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	29,  // 47: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	26,  // 48: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	30,  // 49: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	31,  // 50: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	70,  // 51: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	71,  // 52: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 53: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	183, // 54: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	184, // 55: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	186, // 56: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	188, // 57: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	187, // 58: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	189, // 59: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	192, // 60: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	193, // 61: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	194, // 62: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	195, // 63: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	118, // 64: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 65: farm.v1.Reply.error:type_name -> farm.v1.Error
+	72,  // 66: farm.v1.Reply.task:type_name -> farm.v1.Task
+	80,  // 67: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	84,  // 68: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	89,  // 69: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	92,  // 70: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	94,  // 71: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	104, // 72: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	98,  // 73: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	171, // 74: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	99,  // 75: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	100, // 76: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	101, // 77: farm.v1.Reply.history:type_name -> farm.v1.History
+	54,  // 78: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	107, // 79: farm.v1.Reply.job:type_name -> farm.v1.Job
+	112, // 80: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	78,  // 81: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	67,  // 82: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	113, // 83: farm.v1.Reply.status:type_name -> farm.v1.Status
+	36,  // 84: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 85: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 86: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 87: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	27,  // 88: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	128, // 89: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 90: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	181, // 91: farm.v1.Reply.security:type_name -> farm.v1.Security
+	185, // 92: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	190, // 93: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 94: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 95: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	198, // 96: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	44,  // 97: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	199, // 98: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	81,  // 99: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 100: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 101: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 102: farm.v1.Submit.work:type_name -> farm.v1.Work
+	32,  // 103: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	200, // 104: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	150, // 105: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 106: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 107: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 108: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 109: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 110: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 111: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 112: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	25,  // 113: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	24,  // 114: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 115: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	28,  // 116: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	35,  // 117: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	35,  // 118: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	37,  // 119: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	35,  // 120: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	35,  // 121: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	38,  // 122: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	149, // 123: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	148, // 124: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	55,  // 125: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	57,  // 126: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	201, // 127: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	150, // 128: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	202, // 129: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	58,  // 130: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	59,  // 131: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	59,  // 132: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	74,  // 133: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	77,  // 134: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	77,  // 135: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	149, // 136: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	149, // 137: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	133, // 138: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	73,  // 139: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 140: farm.v1.Task.options:type_name -> farm.v1.Submit
+	149, // 141: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	203, // 142: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 143: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 144: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	76,  // 145: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	74,  // 146: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	141, // 147: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	74,  // 148: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	77,  // 149: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	77,  // 150: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	149, // 151: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 152: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	76,  // 153: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	74,  // 154: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	79,  // 155: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	74,  // 156: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	72,  // 157: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	81,  // 158: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	42,  // 159: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	204, // 160: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	85,  // 161: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	86,  // 162: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	87,  // 163: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	86,  // 164: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	109, // 165: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	90,  // 166: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	141, // 167: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 168: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	205, // 169: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	150, // 170: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	95,  // 171: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	96,  // 172: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	149, // 173: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	100, // 174: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	105, // 175: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	106, // 176: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	148, // 177: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	102, // 178: farm.v1.History.versions:type_name -> farm.v1.Version
+	72,  // 179: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	57,  // 180: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	66,  // 181: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	110, // 182: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	109, // 183: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	108, // 184: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	107, // 185: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	119, // 186: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	128, // 187: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 188: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	181, // 189: farm.v1.Status.security:type_name -> farm.v1.Security
+	116, // 190: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	114, // 191: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	115, // 192: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	127, // 193: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	173, // 194: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	117, // 195: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	120, // 196: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	140, // 197: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	140, // 198: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	129, // 199: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	132, // 200: farm.v1.Event.output:type_name -> farm.v1.Output
+	133, // 201: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	72,  // 202: farm.v1.Event.task:type_name -> farm.v1.Task
+	139, // 203: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	146, // 204: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	145, // 205: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	145, // 206: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	132, // 207: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	133, // 208: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	138, // 209: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	135, // 210: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	137, // 211: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	149, // 212: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 213: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	149, // 214: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	145, // 215: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	145, // 216: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	140, // 217: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	206, // 218: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 219: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	148, // 220: farm.v1.Complete.put:type_name -> farm.v1.Item
+	75,  // 221: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 222: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	167, // 223: farm.v1.Complete.access:type_name -> farm.v1.Access
+	147, // 224: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	149, // 225: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	141, // 226: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	149, // 227: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	149, // 228: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	151, // 229: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	149, // 230: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	149, // 231: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	149, // 232: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	149, // 233: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	149, // 234: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 235: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 236: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 237: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	159, // 238: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	160, // 239: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	161, // 240: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	145, // 241: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	145, // 242: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	145, // 243: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	145, // 244: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	136, // 245: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	160, // 246: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	57,  // 247: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	163, // 248: farm.v1.Assign.load:type_name -> farm.v1.Load
+	164, // 249: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	149, // 250: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	162, // 251: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	140, // 252: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	150, // 253: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	149, // 254: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	148, // 255: farm.v1.Load.items:type_name -> farm.v1.Item
+	165, // 256: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	145, // 257: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	166, // 258: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	148, // 259: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	166, // 260: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	168, // 261: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	44,  // 262: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	148, // 263: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	167, // 264: farm.v1.Commit.access:type_name -> farm.v1.Access
+	43,  // 265: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	166, // 266: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	166, // 267: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	172, // 268: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	98,  // 269: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 270: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	173, // 271: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	173, // 272: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 273: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	182, // 274: farm.v1.Security.token:type_name -> farm.v1.Token
+	182, // 275: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	182, // 276: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	191, // 277: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 278: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 279: farm.v1.Farm.One:input_type -> farm.v1.Call
+	130, // 280: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	196, // 281: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	134, // 282: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	142, // 283: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	144, // 284: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	152, // 285: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	154, // 286: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	156, // 287: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	121, // 288: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	156, // 289: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	123, // 290: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	125, // 291: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	174, // 292: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	175, // 293: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	177, // 294: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	176, // 295: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	179, // 296: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 297: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 298: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	131, // 299: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	197, // 300: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	158, // 301: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	143, // 302: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	144, // 303: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	153, // 304: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	155, // 305: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	157, // 306: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	122, // 307: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	157, // 308: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	124, // 309: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	126, // 310: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	119, // 311: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	178, // 312: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	178, // 313: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	178, // 314: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	180, // 315: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	297, // [297:316] is the sub-list for method output_type
+	278, // [278:297] is the sub-list for method input_type
+	278, // [278:278] is the sub-list for extension type_name
+	278, // [278:278] is the sub-list for extension extendee
+	0,   // [0:278] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -19452,6 +19672,7 @@ func file_farm_proto_init() {
 		(*Call_ChangeSchedule)(nil),
 		(*Call_Deploy)(nil),
 		(*Call_ListDeployments)(nil),
+		(*Call_ListMethods)(nil),
 		(*Call_GetDeployment)(nil),
 		(*Call_RemoveDeployment)(nil),
 		(*Call_DrainWorker)(nil),
@@ -19499,18 +19720,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[28].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[52].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[101].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[125].OneofWrappers = []any{
+	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[54].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[103].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[127].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[153].OneofWrappers = []any{
+	file_farm_proto_msgTypes[155].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -19522,14 +19743,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[168].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[170].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   201,
+			NumMessages:   203,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -31,6 +31,11 @@ var needed = map[string][]string{
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
+	"a node converts and checks the deployments of a service outside the scheduler": {
+		"scheduler.Deploy.Others", "scheduler.Deploy.Widens", "scheduler.State.ServiceOf",
+		"scheduler.Deployment.Commit", "scheduler.Deployment.Slots", "scheduler.Deployment.Together", "scheduler.Deployment.Type",
+	},
+	"the process of a cell warns of variables that would stop an object":          {"namespace.WatchFields"},
 	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},
 	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},
 }

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"strconv"
 	"strings"
 
 	"farm/internal/taskopts"
@@ -38,6 +39,15 @@ func deploymentPage(ctx context.Context, v *visit) (*screen, error) {
 // settingLines returns what a version gives to each call.
 func settingLines(d *tasks.DeploymentInfo) []taskopts.Line {
 	lines := optionLines(&tasks.Task{Labels: d.Labels, CPUs: d.CPUs, Memory: d.Memory, Resources: d.Resources})
+	if d.Type != "" {
+		lines = append(lines, taskopts.Line{Name: "Type", Text: d.Type})
+	}
+	if len(d.Together) > 0 {
+		lines = append(lines, taskopts.Line{Name: "Together with", Text: strings.Join(d.Together, ", ")})
+	}
+	if d.Slots > 0 {
+		lines = append(lines, taskopts.Line{Name: "Slots", Text: strconv.Itoa(d.Slots)})
+	}
 	if d.SharedBytes > 0 {
 		lines = append(lines, taskopts.Line{Name: "Shared files", Text: byteSize(d.SharedBytes)})
 	}

@@ -31,7 +31,7 @@ func TestDeployments(t *testing.T) {
 	b.see("[data-key='acct-*']", "rollback to 1")
 	b.audit("deployments")
 	b.open("deployment?pattern=acct-*")
-	b.see("#methods", "Account.Deposit")
+	b.see("#methods", "Account.Deposit(n int)")
 	b.see("[data-key='3']", "running")
 	b.see("[data-key='2']", "Argument: fee=<2>")
 	b.see("[data-key='2']", "Memory: 64")

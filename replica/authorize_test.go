@@ -102,7 +102,7 @@ var permitted = map[string]string{
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
 		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments list_messages`,
 	// The role work applies to no pattern of namespaces here.
-	"read run admin": "get_deployment",
+	"read run admin": "get_deployment list_methods",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
 	"read run work worker admin": "Parts/Get",
 	"run work worker admin":      "Parts/Offer Parts/Put",

@@ -193,8 +193,8 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return Result{Code: OK}
 	case *SetQueue:
 		return t.CoversQueue(c.Name)
-	case *Deploy: // only a star in a pattern of the token matches a star of the deployment; its messages use the default queue
-		return firstRefusal(t.CoversNamespace(c.Deployment.Pattern), t.CoversQueue(DefaultQueue))
+	case *Deploy:
+		return t.coversDeploy(c)
 	case *RemoveDeployment:
 		return t.CoversNamespace(c.Pattern)
 	case *Complete, *SaveCheckpoint, *Enroll: // a worker can report only its own attempts, and a node has no patterns

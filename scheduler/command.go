@@ -100,7 +100,8 @@ const (
 	cmdDeploy           = 172
 	cmdRemoveDeployment = 173
 	cmdRemoving         = 174 // nothing, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89, 130 or 167
-	cmdNewest           = cmdRemoving
+	cmdDeployService    = 179 // Deploy with the fields of the level services
+	cmdNewest           = cmdDeployService
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result

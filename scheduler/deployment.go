@@ -12,7 +12,7 @@ import (
 )
 
 // A deployment gives the namespaces of a pattern one program. This file has its versions and the commands that change them.
-// deployment_calls.go has the rules for the calls.
+// deployment_switch.go adds versions, and deployment_calls.go has the rules for the calls.
 //
 // No name matches two patterns. So a namespace never passes from one deployment to another, and the version with which a
 // client compares a new one is the only code that has run there.
@@ -25,6 +25,7 @@ const (
 	maxDescriptionBytes  = 512 << 10
 	maxDeployedBodyBytes = 64 << 10
 	maxSourceBytes       = 512
+	maxCommitBytes       = 128
 )
 
 // Deployment is one version of a deployment. Callers must not change it.
@@ -44,15 +45,25 @@ type Deployment struct {
 	// Description is for clients, which compare the fields of two versions. Only State.Versions returns it.
 	Description []byte
 
+	// The following fields need the level services.
+	Type     string   // the only receiver in Methods, or empty
+	Together []string // the sorted patterns that have got this version in one command, with its own; empty for a single one
+	Commit   string   // for people
+	Slots    uint32   // calls that each worker may run beside its ordinary slots
+
 	head string // of a present version: the pattern up to its first star
 }
 
-// Deploy makes a new version the present one. Step sets its Version, Created and By. It needs the level Deployments.
+// Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It needs the level Deployments.
 type Deploy struct {
 	Deployment Deployment
 	Base       uint64   // present version according to the client, or 0
 	Changed    []string // methods that cannot take all arguments of that version
-	Force      bool     // accept waiting calls and schedules that the new version cannot run
+	Force      bool     // accept waiting calls and schedules that the new version cannot run, and leave out patterns of a service
+
+	// The following fields need the level services.
+	Widens string   // pattern of the deployment whose versions the new pattern takes over, or empty
+	Others []Deploy // further patterns, whose own Force and Others have no meaning
 }
 
 // RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the level Deployments.
@@ -63,6 +74,9 @@ type RemoveDeployment struct {
 
 // AppendTo implements Command.
 func (c *Deploy) AppendTo(b []byte) []byte {
+	if c.needsServices() {
+		return c.appendService(b)
+	}
 	b = c.Deployment.append(append(b, cmdDeploy))
 	b = wire.AppendUint(b, c.Base)
 	return wire.AppendBool(appendStrings(b, c.Changed), c.Force)
@@ -78,6 +92,8 @@ func readDeploymentCommand(t byte, r *wire.Reader) Command {
 	switch t {
 	case cmdDeploy:
 		return &Deploy{Deployment: readDeployment(r), Base: r.Uint(), Changed: readStrings(r), Force: r.Bool()}
+	case cmdDeployService:
+		return readService(r)
 	case cmdRemoveDeployment:
 		return &RemoveDeployment{Pattern: r.String(), Force: r.Bool()}
 	}
@@ -92,7 +108,7 @@ func (d *Deployment) append(b []byte) []byte {
 	return d.appendContent(b)
 }
 
-// appendContent encodes the parts in which a new version must differ from the present one.
+// appendContent encodes the program and the settings that the level Deployments has.
 func (d *Deployment) appendContent(b []byte) []byte {
 	b = wire.AppendString(b, d.By)
 	b = wire.AppendString(b, d.Source)
@@ -132,12 +148,23 @@ func (d *Deployment) key() string {
 	return string(binary.BigEndian.AppendUint64([]byte(deploymentPrefix+d.Pattern+"/"), d.Version))
 }
 
+func (d *Deployment) record() []byte {
+	b := d.append([]byte{recordVersion})
+	if d.hasServiceFields() {
+		b = d.appendServiceFields(b)
+	}
+	return b
+}
+
 func decodeDeployment(b []byte) (*Deployment, error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != recordVersion {
 		return nil, &VersionError{"deployment record", v, recordVersion}
 	}
 	d := readDeployment(r)
+	if len(r.Rest()) > 0 {
+		d.readServiceFields(r)
+	}
 	return &d, r.Done()
 }
 
@@ -164,6 +191,11 @@ func (l *deploymentList) makePresent(d Deployment) *Deployment {
 	}
 	l.present[i] = &d
 	return &d
+}
+
+// remove forgets the present version of a pattern.
+func (l *deploymentList) remove(pattern string) {
+	l.present = slices.DeleteFunc(l.present, func(d *Deployment) bool { return d.Pattern == pattern })
 }
 
 // versions returns the kept versions of the deployments whose keys begin with a prefix, the oldest first. It panics if a
@@ -201,54 +233,8 @@ func (s *State) DeploymentOf(namespace string) *Deployment {
 	return nil
 }
 
-func (s *State) deploy(c *Deploy) Result {
-	next := c.Deployment
-	next.By, next.Created, next.Version = s.access.actor, s.Clock, 1
-	if r := s.deploymentAllowed(&next); r.Code != OK {
-		return r
-	}
-	kept := s.Versions(next.Pattern)
-	if len(kept) > 0 {
-		present := kept[len(kept)-1]
-		if bytes.Equal(present.appendContent(nil), next.appendContent(nil)) {
-			return Result{Code: Duplicate}
-		}
-		next.Version = present.Version + 1
-	}
-	if c.Base != next.Version-1 {
-		return refuse(Conflict, "deployment %s was changed meanwhile: deploy again", next.Pattern)
-	}
-	calls := s.callsIn(next.Pattern)
-	cannotRun := func(method string) bool { return !next.hasMethod(method) || slices.Contains(c.Changed, method) }
-	if waiting, method := s.findCaller(next.Pattern, calls, cannotRun); waiting != "" && !c.Force {
-		return refuse(Conflict, "%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
-			"under another name, or end its calls first; --force lets them fail", waiting, method)
-	}
-	s.blobs.hold(next.Attached)
-	s.rec.Put(next.key(), next.append([]byte{recordVersion}))
-	s.removeVersions(kept[:max(len(kept)+1-keptVersions, 0)])
-	s.switchCalls(calls, s.deployments.makePresent(next))
-	s.access.auditDeployment(&next, s.moment())
-	return Result{Code: OK}
-}
-
-// deploymentAllowed checks a new version by itself, and against the other deployments.
+// deploymentAllowed checks the needs and the files of a new version.
 func (s *State) deploymentAllowed(d *Deployment) Result {
-	if s.Level < Deployments {
-		return refuse(Invalid, "programs can be deployed only from feature level %d on", Deployments)
-	}
-	if r := firstRefusal(d.partsAllowed(), d.sizesAllowed()); r.Code != OK {
-		return r
-	}
-	if _, found := s.deployments.position(d.Pattern); !found && len(s.deployments.present) >= maxDeployments {
-		return refuse(Limit, "there are %d deployments, which is the limit", maxDeployments)
-	}
-	for _, other := range s.deployments.present {
-		if other.Pattern != d.Pattern && overlap(other.Pattern, d.Pattern) {
-			return refuse(Conflict, "a namespace can match both %s and the deployment %s, but it runs only one program: "+
-				"deploy to %[2]s, choose another pattern, or remove that deployment", d.Pattern, other.Pattern)
-		}
-	}
 	options := &TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
 	if r := firstRefusal(options.allowed(), s.access.kindAllowed(options, s.Level)); r.Code != OK {
 		return r
@@ -271,6 +257,8 @@ func (d *Deployment) partsAllowed() Result {
 		return refuse(Invalid, "the program has no method that a task can call")
 	case !slices.IsSorted(d.Methods):
 		return refuse(Invalid, "the methods of the deployment are not sorted")
+	case slices.ContainsFunc(d.Methods, d.excludes):
+		return refuse(Invalid, "the deployment has methods of another type than %.200s", d.Type)
 	}
 	return Result{Code: OK}
 }
@@ -287,6 +275,10 @@ func (d *Deployment) sizesAllowed() Result {
 		return refuse(Limit, "the arguments of the deployment have %d bytes, the limit is %d", len(d.Body), maxDeployedBodyBytes)
 	case len(d.Source) > maxSourceBytes:
 		return refuse(Limit, "the name of the package has %d bytes, the limit is %d", len(d.Source), maxSourceBytes)
+	case len(d.Commit) > maxCommitBytes:
+		return refuse(Limit, "the name of the commit has %d bytes, the limit is %d", len(d.Commit), maxCommitBytes)
+	case d.Slots > kinds.MaxDeployedSlots:
+		return refuse(Limit, "the deployment has %d slots, the limit is %d", d.Slots, kinds.MaxDeployedSlots)
 	}
 	return Result{Code: OK}
 }
@@ -313,6 +305,11 @@ func (d *Deployment) hasMethod(name string) bool {
 	return found
 }
 
+// excludes reports whether a method belongs to another type than the one that the deployment serves.
+func (d *Deployment) excludes(method string) bool {
+	return d.Type != "" && kinds.ReceiverOf(method) != d.Type
+}
+
 func (s *State) removeVersions(versions []*Deployment) {
 	for _, d := range versions {
 		s.rec.Delete(d.key())
@@ -321,8 +318,7 @@ func (s *State) removeVersions(versions []*Deployment) {
 }
 
 func (s *State) removeDeployment(c *RemoveDeployment) Result {
-	i, found := s.deployments.position(c.Pattern)
-	if !found {
+	if _, found := s.deployments.position(c.Pattern); !found {
 		return refuse(NotFound, "there is no deployment %.200s", c.Pattern)
 	}
 	calls := s.callsIn(c.Pattern)
@@ -333,7 +329,7 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 		s.switchCalls(left, nil) // as Load would find them
 	}
 	s.removeVersions(s.Versions(c.Pattern))
-	s.deployments.present = slices.Delete(s.deployments.present, i, i+1)
+	s.deployments.remove(c.Pattern)
 	return Result{Code: OK}
 }
 

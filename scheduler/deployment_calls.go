@@ -196,8 +196,10 @@ func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
 	if r.Code == OK || d == nil {
 		return r
 	}
-	if _, lasts := s.access.tokenOfWork(d.By, s.Clock, s.Level); lasts.Code != OK && d == s.deploymentFor(c) {
-		r = s.coversSubmit(d.remainingRights(), c)
+	receiver := s.deploymentFor(c)
+	staysInService := d == receiver || d.switchesWith(receiver)
+	if _, lasts := s.access.tokenOfWork(d.By, s.Clock, s.Level); lasts.Code != OK && staysInService {
+		r = s.coversSubmit(receiver.remainingRights(), c)
 	}
 	if r.Code != OK {
 		r.Detail += "; a deployed method has the rights of the token that has deployed it"
@@ -205,7 +207,7 @@ func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
 	return r
 }
 
-// remainingRights stands for the deploying token after its revocation, so that the messages and timers within the pattern go on.
+// remainingRights stands for the deploying token after its revocation, so that the messages and timers within its service go on.
 func (d *Deployment) remainingRights() *Token {
 	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
 }

@@ -276,6 +276,9 @@ const (
 	ownBacklogs = 8
 	// waitingSchedules is the level from which a schedule waits for room instead of skipping a run. See schedule.go.
 	waitingSchedules = 8
+	// services is the level from which a deployment can have a type, slots and a commit, can switch together with others, and
+	// can be widened. See deployment_service.go.
+	services = 8
 	// pausesInAllAllocations is the level from which machinePause also applies in the allocations of "farm worker --slurm".
 	pausesInAllAllocations = 8
 	// singleAttempts is the level from which a worker with ownAllocationNeed gets nothing in advance.

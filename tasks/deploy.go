@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -16,7 +14,6 @@ import (
 	"farm/internal/run/program/deploycheck"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
-	"farm/internal/work/names"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )
@@ -36,6 +33,8 @@ const (
 // schedule in these namespaces then runs that program, and callers need only the name of a method.
 type Deployment struct {
 	// Pattern is a name in which '*' stands for any text, such as "acct-*". No name can match two deployments.
+	// With a type, as in "acct-*=Account", its namespaces run only the methods of that struct. If the pattern includes that
+	// of one deployment of the same package, it takes over its versions and timers. Both need feature level 8.
 	Pattern string
 	// Program has the structs whose methods the namespaces run. See Client.Build.
 	Program *Program
@@ -52,6 +51,13 @@ type Deployment struct {
 
 	// Force deploys the program even if that strands stored state or waiting calls. See DeploymentInfo.Overridden.
 	Force bool
+
+	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll back together, so later
+	// versions must name all of them too. It needs feature level 8.
+	Together []string
+	// Slots lets each worker run up to this number of calls of each pattern, beside its ordinary slots. The limit is
+	// 1,000. It needs feature level 8.
+	Slots int
 }
 
 // Deploy creates a deployment, or adds a version to it. Each call that starts after Deploy has returned runs the new
@@ -73,8 +79,12 @@ func (c *Client) Deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 }
 
 func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, error) {
-	if !names.Name.Valid(strings.ReplaceAll(d.Pattern, "*", "x")) {
-		return nil, fmt.Errorf("%w: the pattern must be the name of a namespace, in which '*' stands for any text", ErrInvalid)
+	targets, err := deploycheck.ParseTargets(append([]string{d.Pattern}, d.Together...))
+	if err != nil {
+		return nil, conn.Invalid(err)
+	}
+	if d.Slots < 0 || d.Slots > kinds.MaxDeployedSlots {
+		return nil, fmt.Errorf("%w: Slots must be between 0 and %d", ErrInvalid, kinds.MaxDeployedSlots)
 	}
 	if d.Program == nil {
 		return nil, fmt.Errorf("%w: a deployment needs a Program", ErrInvalid)
@@ -82,7 +92,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err := d.Program.cargo().CheckMethods(); err != nil {
 		return nil, err
 	}
-	if err := c.conn.Require(ctx, feature.Deployments); err != nil {
+	if err := c.conn.Require(ctx, d.feature(targets)); err != nil {
 		return nil, err
 	}
 	program, parcels, err := c.deployedProgram(ctx, d)
@@ -93,8 +103,29 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
-	next := &api.Deployment{Pattern: d.Pattern, Source: description.Package, Program: program, Methods: deploycheck.Methods(description)}
-	return c.switchTo(ctx, version{Deployment: next, description: description, parcels: parcels}, d.Force)
+	origin := d.Program.cargo().Origin(ctx)
+	deploycheck.AddSignatures(description, origin.Signatures)
+	description.Flags = d.hiddenFlags(origin.Tags)
+	next := service{parcels: parcels, force: d.Force}
+	for _, t := range targets {
+		served, err := t.Served(description)
+		if err != nil {
+			return nil, conn.Invalid(err)
+		}
+		msg := &api.Deployment{Pattern: t.Pattern, Type: t.Type, Source: description.Package, Commit: origin.Commit, Program: program,
+			Slots: uint32(d.Slots), Methods: deploycheck.Methods(served)}
+		next.versions = append(next.versions, version{Deployment: msg, description: served})
+		next.warnings = appendNew(next.warnings, deploycheck.SharingWarnings(served, origin.Removers))
+	}
+	return c.switchTo(ctx, next)
+}
+
+// feature returns the newest feature that a deployment needs. An older leader would ignore the fields for it.
+func (d *Deployment) feature(targets []deploycheck.Target) feature.Feature {
+	if len(targets) > 1 || targets[0].Type != "" || d.Slots != 0 {
+		return feature.Services
+	}
+	return feature.Deployments
 }
 
 // deployedProgram returns the program of a deployment as a call of its methods would bring it.
@@ -144,15 +175,15 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	if err := deploycheck.CheckReceivers(description); err != nil {
-		return nil, conn.Invalid(err)
-	}
 	return description, nil
 }
 
 // RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for the version before
 // the present one. It makes the same check as Deploy, so an earlier version that lacks a stored field needs force. Errors
 // include ErrNotFound if the farm does not keep that version.
+//
+// All patterns of a service go back together. If one has joined the service after that version, the error is ErrConflict.
+// With force, such a pattern leaves the service and keeps its present version.
 func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool) (*DeploymentInfo, error) {
 	info, err := c.rollback(ctx, pattern, version, force)
 	if err != nil {
@@ -162,118 +193,57 @@ func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version
 }
 
 func (c *Client) rollback(ctx context.Context, pattern string, number uint64, force bool) (*DeploymentInfo, error) {
+	present, err := c.deployment(ctx, pattern, 0)
+	if err != nil {
+		return nil, err
+	}
+	first, err := c.earlierVersion(ctx, pattern, number)
+	if err != nil {
+		return nil, err
+	}
+	next := service{versions: []version{first}, force: force}
+	for _, other := range present.Together {
+		if other == pattern {
+			continue
+		}
+		v, err := c.earlierVersion(ctx, other, number)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return nil, err
+		}
+		// Before two patterns have joined, equal numbers mean nothing.
+		wasTogether := len(first.Together) > 0 && slices.Equal(first.Together, v.GetTogether())
+		belongs := number == 0 || wasTogether
+		switch {
+		case err == nil && belongs:
+			next.versions = append(next.versions, v)
+		case !force:
+			return nil, fmt.Errorf("%w: %s has joined the service after version %d: remove that deployment, or let --force leave it at its present version",
+				ErrConflict, other, first.Restores)
+		}
+	}
+	return c.switchTo(ctx, next)
+}
+
+// earlierVersion returns a kept version for a rollback. The number 0 stands for the version before the present one.
+func (c *Client) earlierVersion(ctx context.Context, pattern string, number uint64) (version, error) {
 	if number == 0 {
 		present, err := c.deployment(ctx, pattern, 0)
 		if err != nil {
-			return nil, err
+			return version{}, err
 		}
 		if len(present.Earlier) == 0 {
-			return nil, fmt.Errorf("%w: the deployment has no version before version %d", ErrNotFound, present.Version)
+			return version{}, fmt.Errorf("%w: the deployment has no version before version %d", ErrNotFound, present.Version)
 		}
 		number = present.Earlier[0].Version
 	}
 	earlier, err := c.deployment(ctx, pattern, number)
 	if err != nil {
-		return nil, err
+		return version{}, err
 	}
 	description, err := deploycheck.Decode(earlier.Description)
 	if err != nil {
-		return nil, conn.Invalid(err)
+		return version{}, conn.Invalid(err)
 	}
-	next := &api.Deployment{Pattern: pattern, Source: earlier.Source, Program: earlier.Program, Methods: earlier.Methods, Restores: number}
-	return c.switchTo(ctx, version{Deployment: next, description: description}, force)
-}
-
-// version is a version of a deployment before its check.
-type version struct {
-	*api.Deployment
-	description *schema.Description
-	parcels     []*cargo.Parcel
-}
-
-// switchTo checks a version against the present one, and deploys it. The farm refuses it if the present version has
-// changed meanwhile, and then the check begins again.
-func (c *Client) switchTo(ctx context.Context, next version, force bool) (*DeploymentInfo, error) {
-	present, err := c.deploymentIfAny(ctx, next.Pattern)
-	if err != nil {
-		return nil, err
-	}
-	for range maxDeployRounds {
-		info, refusal := c.replace(ctx, present, next, force)
-		if !errors.Is(refusal, ErrConflict) {
-			return info, refusal
-		}
-		base := present.GetVersion()
-		if present, err = c.deploymentIfAny(ctx, next.Pattern); err != nil {
-			return nil, err
-		}
-		if present.GetVersion() == base {
-			return nil, refusal
-		}
-	}
-	return nil, fmt.Errorf("%w: other clients have deployed %d versions meanwhile; try again", ErrConflict, maxDeployRounds)
-}
-
-// replace is one round of switchTo. present is nil for a first deployment.
-func (c *Client) replace(ctx context.Context, present *api.Deployment, next version, force bool) (*DeploymentInfo, error) {
-	v, stored, err := compareVersions(present, next.description)
-	if err != nil {
-		return nil, err
-	}
-	if len(v.Refusals) > 0 && !force {
-		remedy := `docs/state.md has these steps under "Change a type"`
-		if next.Restores != 0 {
-			remedy = "instead of a rollback, deploy the earlier source with these changes"
-		}
-		return nil, fmt.Errorf("%w: the program cannot read all state that version %d may have stored:\n  %s\n"+
-			"%s; --force, or Force in Go, overrides the check", ErrConflict, present.Version, strings.Join(v.Refusals, "\n  "), remedy)
-	}
-	if present == nil {
-		v.Warnings = append(v.Warnings, c.uncheckedWarning(ctx, next.Pattern)...)
-	}
-	next.Description = stored
-	msg := &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: v.Changed}
-	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
-	r, err := c.farm.Cargo.Do(ctx, call, next.parcels)
-	if force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
-		v.Refusals, msg.Force = append(v.Refusals, err.Error()), true
-		r, err = c.farm.Cargo.Do(ctx, call, next.parcels)
-	}
-	if err != nil {
-		return nil, err
-	}
-	info := newDeployment(r.GetDeployment())
-	info.Unchanged, info.Warnings, info.Overridden = info.Version == present.GetVersion(), v.Warnings, v.Refusals
-	return info, nil
-}
-
-// compareVersions returns the verdict about a version, and its description for the farm. present can be nil.
-func compareVersions(present *api.Deployment, next *schema.Description) (v deploycheck.Verdict, stored []byte, err error) {
-	var before *schema.Description
-	var unreadable error
-	if present != nil {
-		before, unreadable = deploycheck.Decode(present.Description)
-	}
-	v = deploycheck.Compare(before, next)
-	if unreadable != nil {
-		v.Refusals = slices.Insert(v.Refusals, 0, "nothing was checked: "+unreadable.Error())
-	}
-	if reflect.DeepEqual(before, v.Description) { // another client can compress it differently
-		return v, present.Description, nil
-	}
-	stored, err = deploycheck.Encode(v.Description)
-	return v, stored, err
-}
-
-// uncheckedWarning returns a warning if namespaces exist before their first deployment.
-func (c *Client) uncheckedWarning(ctx context.Context, pattern string) []string {
-	const unchecked = "farm has not checked whether the program reads their state, because they had no deployment"
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{Pattern: pattern, Limit: 1}}}, false)
-	switch found := r.GetNamespaces().GetNamespaces(); {
-	case len(found) > 0:
-		return []string{fmt.Sprintf("namespaces such as %s exist already; %s", found[0].Name, unchecked)}
-	case err != nil, r.GetNamespaces().GetMore():
-		return []string{"namespaces may exist already; " + unchecked}
-	}
-	return nil
+	earlier.Restores, earlier.Earlier, earlier.Signatures = number, nil, nil
+	return version{Deployment: earlier, description: description}, nil
 }

@@ -39,6 +39,37 @@ type DeploymentInfo struct {
 	Unchanged  bool     // the deployment had this program and these settings already
 	Warnings   []string // what the check could not prove, and the structs that cannot be receivers
 	Overridden []string // the refusals that force has overridden
+
+	Type     string   // the only struct that the pattern serves, or empty
+	Together []string // the other patterns of its service, sorted
+	Slots    int      // as in Deployment
+	// Commit is the Git commit from which this program was first deployed, or empty. It ends with "-dirty" if the
+	// repository had further changes.
+	Commit string
+	// Signatures describes the Methods, by their names. Client.Deployments and the versions in Earlier lack it.
+	Signatures map[string]Signature
+}
+
+// Signature describes a deployed method for its callers.
+type Signature struct {
+	Text string // for people, such as "(to string, n int) error"
+	// IsString has an element for each parameter except a first context, which reports whether the underlying type is
+	// string. For a variadic parameter it describes the elements.
+	IsString []bool
+	Variadic bool
+}
+
+// DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type, Methods and Signatures, and
+// needs only the right for that namespace. Errors include ErrNotFound. It needs feature level 8.
+func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*DeploymentInfo, error) {
+	if err := c.conn.Require(ctx, feature.MethodLists); err != nil {
+		return nil, err
+	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMethods{ListMethods: &api.ListMethods{Namespace: namespace}}}, false)
+	if err != nil {
+		return nil, fmt.Errorf("methods of %s: %w", namespace, err)
+	}
+	return newDeployment(r.GetDeployment()), nil
 }
 
 // Deployments returns the present versions of the deployments to which the token applies, sorted by pattern.
@@ -107,6 +138,15 @@ func newDeployment(d *api.Deployment) *DeploymentInfo {
 		Source: d.GetSource(), Methods: d.GetMethods(), Restores: d.GetRestores(),
 		Archs: program.Archs(), ProgramBytes: program.Size(), SharedBytes: int64(attached.GetShared().GetSize()),
 		Grants: t.Grants, Args: t.Args, Labels: t.Labels, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources,
+		Type: d.GetType(), Slots: int(d.GetSlots()), Commit: d.GetCommit(), Signatures: map[string]Signature{},
+	}
+	for _, pattern := range d.GetTogether() {
+		if !includes(i.Pattern, pattern) { // an earlier version can have had a narrower pattern
+			i.Together = append(i.Together, pattern)
+		}
+	}
+	for _, s := range d.GetSignatures() {
+		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Variadic: s.Variadic}
 	}
 	for _, earlier := range d.GetEarlier() {
 		i.Earlier = append(i.Earlier, newDeployment(earlier))

@@ -199,6 +199,7 @@ func putItem[V any](m map[string]V, key string, value V) map[string]V {
 func newRequest(a *runner.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
 	req.mayRenumber = a.Assign.MayRenumber
+	req.receivers = a.Assign.Receivers
 	if a.Namespace != nil {
 		req.namespace = a.Namespace.Name
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -21,6 +22,7 @@ import (
 // folds and the setting of variables.
 type liveEngine struct {
 	namespace *live.Loaded
+	stderr    io.Writer
 	current   struct { // the attempt that runs
 		ctx     context.Context
 		request *request
@@ -43,7 +45,7 @@ type liveEngine struct {
 const maxPrograms = 64
 
 func newLiveEngine(h host) engine {
-	e := &liveEngine{programs: map[string]*foldProgram{}}
+	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.noteWhole, KeepsNumbers: e.keepsNumbers},
@@ -134,7 +136,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		}
 	}
 	e.loadedFold = ""
-	res, err := e.namespace.Run(ctx, r)
+	res, err := e.runAndWarn(ctx, r, req.receivers)
 	if err != nil {
 		resp := failureResponse(ctx, req, err)
 		resp.retireChild = resp.retireChild || e.namespace.Spent()
@@ -155,6 +157,21 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		return &response{retireChild: true, failure: outcome.TooManyResults(n, outcome.MaxLargeResults)}
 	}
 	return resp
+}
+
+// runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its namespace.
+func (e *liveEngine) runAndWarn(ctx context.Context, r namespace.Run, receivers []string) (namespace.RunResult, error) {
+	if len(receivers) == 0 {
+		return e.namespace.Run(ctx, r)
+	}
+	warnings := namespace.WatchFields(e.namespace.Items(), receivers)
+	res, err := e.namespace.Run(ctx, r)
+	if err == nil {
+		for _, text := range warnings(e.namespace.Items()) {
+			fmt.Fprintln(e.stderr, "warning:", text)
+		}
+	}
+	return res, err
 }
 
 // taskResults returns the results of the tasks on which this one depends.

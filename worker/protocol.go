@@ -97,6 +97,8 @@ type request struct {
 	mayPatch    bool // the worker has the large items of the namespace, see patches.go
 	mayRenumber bool // as in api.Assign
 
+	receivers []string // as in api.Assign
+
 	imports namespace.Imports
 	omitted []namespace.ItemName // large variables of which items, delta and imports have only the beginning
 
@@ -196,6 +198,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
 	b = wire.AppendBool(b, req.mayRenumber)
+	b = frame.AppendStrings(b, req.receivers)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
@@ -224,6 +227,7 @@ func readRequest(body []byte) (*request, error) {
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
 	req.mayRenumber = r.Bool()
+	req.receivers = frame.ReadStrings(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)

@@ -198,12 +198,12 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 	}
 }
 
-// readingVerbs are the verbs that only read, or that manage the security of a farm. They can
+// readingVerbs are the verbs that only read, that need a deployment, or that manage the security of a farm. They can
 // start an existing farm, but never create one.
 var readingVerbs = []string{
 	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list", "worker list",
 	"task list", "task show", "task wait", "job list", "job show", "job wait", "job results", "job failures",
-	"queue list", "queue show", "cron list", "cron show", "deployment list", "deployment show",
+	"queue list", "queue show", "cron list", "cron show", "deployment list", "deployment show", "call",
 	"token create", "token list", "token remove", "token hand-over", "token authority", "audit", "secure", "rotate",
 }
 

@@ -27,7 +27,7 @@ import (
 
 // groups has the order of the commands in the help, the man page and the reference.
 var groups = []struct{ title, commands string }{
-	{"Run work", "submit map run exec repl jupyter cron go"},
+	{"Run work", "submit map run exec call repl jupyter cron go"},
 	{"Watch and control work", "status dashboard task logs job queue"},
 	{"Keep data in namespaces", "get set remove scatter gather ns deploy deployment"},
 	{"Operate a farm", "dev node worker backup restore verify"},

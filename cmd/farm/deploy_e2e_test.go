@@ -173,6 +173,10 @@ func TestDeployUsage(t *testing.T) {
 		"deploy .":                     "--ns must name",
 		"deploy --ns a absent":         "not the folder",
 		"deploy --ns a --cpus -1 .":    "--cpus",
+		"deploy --ns a --slots 1001 .": "between 0 and 1000",
+		"deploy --ns a=A --ns a=B .":   "named twice",
+		"deploy --ns a= .":             "lacks the name",
+		"call a A.Pay":                 "feature level 8",
 		"deployment rollback --to 0 a": "--to must name",
 		"deployment list":              "feature level 7",
 	} {

@@ -74,7 +74,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 	readOnly := []string{"job remove", "dev", "node", "worker", "bench", "chaos", "verify", "node remove", "node recover", "worker stop", // verbs whose examples are only parsed
 		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
 		"cron hand-over", "token hand-over", "token authority", "dashboard", "backup", "backup verify", "restore", "jupyter install",
-		"ns undo", "deployment list", "deployment show", "deployment rollback", "deployment remove"}
+		"ns undo", "call", "deployment list", "deployment show", "deployment rollback", "deployment remove"}
 	for path := range verbs {
 		if len(examples[path]) == 0 {
 			t.Errorf("farm %s has no example", path)

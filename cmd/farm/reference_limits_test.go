@@ -166,6 +166,8 @@ var limitTables = []struct {
 		{"goroutines left by later calls at which it is replaced", "internal/run/program/host.maxLeakedGoroutines", "number"},
 		{"arguments of one call of a method", "internal/run/program/protocol.MaxArguments", "bytes"},
 		{"arguments of all messages that it sends", "worker/internal/program.maxMessageBytes", "bytes"},
+		{"patterns that are deployed together", "internal/work/kinds.MaxServicePatterns", "number"},
+		{"`--slots` of a deployment", "internal/work/kinds.MaxDeployedSlots", "number"},
 		{"namespace of a deployment that shares its process", "worker/internal/program.maxSharedBytes", "bytes"},
 		{"further idle processes with a namespace on a worker, at most one for 512 permitted open files", "internal/base/sys/openfiles.MaxReceivers", "number"},
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},

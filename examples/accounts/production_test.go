@@ -98,7 +98,7 @@ func (p *production) runMonth(number int) {
 // deploy switches to a version, with the token from the guide.
 func (p *production) deploy(number int) {
 	v := versions[number-1]
-	args, want := []string{"deploy", "--ns", "acct-*", p.source}, fmt.Sprint("acct-* runs version ", number)
+	args, want := []string{"deploy", "--ns", "acct-*=Account", p.source}, fmt.Sprint("acct-* runs version ", number)
 	if v.isRollback {
 		p.checkRefusedRollback()
 		args, want = []string{"deployment", "rollback", "acct-*"}, want+" (rollback to 2)"

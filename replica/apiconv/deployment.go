@@ -26,6 +26,8 @@ func deploymentOperation(c *api.Call) *Operation {
 		return removeDeployment(op.RemoveDeployment)
 	case *api.Call_GetDeployment:
 		return &Operation{Reply: getDeployment(op.GetDeployment, c.By)}
+	case *api.Call_ListMethods:
+		return &Operation{Reply: listMethods(op.ListMethods.GetNamespace(), c.By)}
 	case *api.Call_ListDeployments:
 		return &Operation{Reply: listDeployments(c.By)}
 	}
@@ -37,6 +39,32 @@ func deploy(q *api.Deploy, level uint64) (scheduler.Command, error) {
 	if !feature.Deployments.In(level) { // the command would stop the nodes of earlier releases
 		return nil, feature.Deployments.Refusal()
 	}
+	needsServices := len(q.GetOthers()) > 0 || q.GetWidens() != "" || q.GetDeployment().GetType() != "" || q.GetDeployment().GetSlots() != 0
+	if needsServices && !feature.Services.In(level) {
+		return nil, feature.Services.Refusal()
+	}
+	if len(q.GetOthers()) >= kinds.MaxServicePatterns {
+		return nil, fmt.Errorf("a service can have %d patterns", kinds.MaxServicePatterns)
+	}
+	c, err := deployPattern(q)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range q.Others {
+		part, err := deployPattern(other)
+		if err != nil {
+			return nil, err
+		}
+		c.Others = append(c.Others, *part)
+	}
+	if !feature.Services.In(level) {
+		c.Deployment.Commit = ""
+	}
+	return c, nil
+}
+
+// deployPattern converts a request without its other patterns.
+func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 	v, p := q.GetDeployment(), q.GetDeployment().GetProgram()
 	if p == nil {
 		return nil, errors.New("the deployment has no program")
@@ -57,8 +85,9 @@ func deploy(q *api.Deploy, level uint64) (scheduler.Command, error) {
 		}
 	}
 	d := scheduler.Deployment{Pattern: v.Pattern, Source: v.Source, Restores: v.Restores, Needs: slices.Compact(slices.Sorted(slices.Values(needs))),
-		Requires: o.Requires, Attached: o.Attached, Body: task.Body, Methods: v.Methods, Description: v.Description}
-	return &scheduler.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force}, nil
+		Requires: o.Requires, Attached: o.Attached, Body: task.Body, Methods: v.Methods, Description: v.Description,
+		Type: v.Type, Commit: v.Commit, Slots: v.Slots}
+	return &scheduler.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force, Widens: q.Widens}, nil
 }
 
 func removeDeployment(q *api.RemoveDeployment) *Operation {
@@ -98,7 +127,10 @@ func getDeployment(q *api.GetDeployment, by string) View {
 			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", q.Pattern, q.Version, oldest, versions[0].Version)
 		}
 		v := deployment(versions[at], Attachments)
-		v.Description = versions[at].Description
+		v.Description, v.Signatures = versions[at].Description, signatures(versions[at])
+		if q.Version == 0 {
+			v.Together = s.ServiceOf(versions[at])
+		}
 		for _, d := range versions[at+1:] {
 			v.Earlier = append(v.Earlier, deployment(d, attachedSizes))
 		}
@@ -111,7 +143,9 @@ func listDeployments(by string) View {
 		list := &api.DeploymentList{}
 		for _, d := range s.Deployments() {
 			if seesDeployment(s, by, d.Pattern) {
-				list.Deployments = append(list.Deployments, deployment(d, attachedSizes))
+				v := deployment(d, attachedSizes)
+				v.Together = s.ServiceOf(d)
+				list.Deployments = append(list.Deployments, v)
 			}
 		}
 		return &api.Reply{Result: &api.Reply_Deployments{Deployments: list}}
@@ -123,7 +157,7 @@ func deployment(d *scheduler.Deployment, show func(*scheduler.Attachments) *api.
 	p := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: show(d.Attached), Work: workOf(d)}
 	showRequirements(p, d.Requires)
 	return &api.Deployment{Pattern: d.Pattern, Version: d.Version, Created: d.Created, By: d.By, Source: d.Source, Restores: d.Restores,
-		Program: p, Methods: d.Methods}
+		Program: p, Methods: d.Methods, Type: d.Type, Together: d.Together, Commit: d.Commit, Slots: d.Slots}
 }
 
 // workOf returns the settings that a deployment adds to each call, or nil if this build cannot read them.

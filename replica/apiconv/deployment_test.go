@@ -41,6 +41,28 @@ func TestNamesAloneCallADeployedMethod(t *testing.T) {
 	}
 }
 
+// A node of level 7 stops at a command that it cannot read.
+func TestLevel7GetsNoFieldOfAService(t *testing.T) {
+	request := func() *api.Deploy {
+		return &api.Deploy{Deployment: &api.Deployment{Pattern: "a*", Program: &api.Submit{}, Commit: "abc"}}
+	}
+	if c, err := deploy(request(), scheduler.Deployments); err != nil || c.(*scheduler.Deploy).Deployment.Commit != "" {
+		t.Errorf("a request with a commit becomes %+v, %v", c, err)
+	}
+	for name, change := range map[string]func(*api.Deploy){
+		"type":   func(q *api.Deploy) { q.Deployment.Type = "A" },
+		"slots":  func(q *api.Deploy) { q.Deployment.Slots = 1 },
+		"widens": func(q *api.Deploy) { q.Widens = "ab*" },
+		"others": func(q *api.Deploy) { q.Others = []*api.Deploy{request()} },
+	} {
+		q := request()
+		change(q)
+		if _, err := deploy(q, scheduler.Deployments); err == nil {
+			t.Errorf("level 7 accepts the field %s", name)
+		}
+	}
+}
+
 func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
 	s, err := scheduler.Load(memoryRecords{})
 	if err != nil {

@@ -549,6 +549,8 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	}
 	if isProgram(t) && t.Namespace != "" {
 		addMethod(s, t, a)
+	} else if t.Namespace != "" {
+		a.Receivers = receiversOf(s.DeploymentOf(t.Namespace))
 	}
 	x.noteUnconverted(s, a)
 	if d := t.Deadline(); d > 0 {

@@ -4,9 +4,21 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
+
+// receiversOf returns the structs whose methods a deployment serves. d can be nil.
+func receiversOf(d *scheduler.Deployment) (names []string) {
+	if d == nil {
+		return nil
+	}
+	for _, method := range d.Methods {
+		names = append(names, kinds.ReceiverOf(method))
+	}
+	return slices.Compact(names)
+}
 
 // addMethod completes the assignment of a task that calls a method.
 func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {

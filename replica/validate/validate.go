@@ -44,8 +44,7 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 	case *scheduler.PutSchedule:
 		return schedule(c, farm)
 	case *scheduler.Deploy:
-		d := &c.Deployment
-		return cmp.Or(attachments(d.Attached, farm), requirements(d.Requires, 0, farm), capabilities("the deployment requires", d.Needs, scheduler.MaxNeeds))
+		return deploy(c, farm)
 	case *scheduler.CreateToken:
 		return token(c, farm)
 	case *scheduler.WorkerUp:

@@ -91,7 +91,7 @@ var places = []place{
 	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch"), "internal/leaderstream")},
 	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "values", "watch", "dispatch", "route"), "namespace")},
-	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value"), tests: []string{"tasks", "internal/run/agent/...", "internal/leaderstream/..."}},
+	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value", "internal/run/program/deploycheck"), tests: []string{"tasks", "internal/run/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/base/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/base/sys/gcpace"}},

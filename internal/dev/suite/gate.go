@@ -48,6 +48,7 @@ var gateChoices = map[string]choice{
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
+		"TestServiceOnARealFarm",
 		"TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",

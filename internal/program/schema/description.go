@@ -14,6 +14,8 @@ type Description struct {
 	Package string   // import path
 	Structs []Struct // sorted by name
 	Types   []Type   // the first one stands for no type
+	// Flags has the settings of which the farm gets only the effect, such as "--file rates.csv". The client adds them.
+	Flags []string `json:",omitempty"`
 }
 
 // Ref is an index of Description.Types.
@@ -47,6 +49,9 @@ type Method struct {
 	Name     string
 	Params   []Ref `json:",omitempty"` // without the receiver and a first context
 	Variadic bool  `json:",omitempty"`
+	// The descriptions of the seventh release lack the following fields.
+	Results   []Ref  `json:",omitempty"` // without a final error
+	Signature string `json:",omitempty"` // for people, such as "(n int) error". The client adds it
 }
 
 // Kind is the way in which the values of a type are stored. A predeclared type such as int32 has its name.

@@ -92,6 +92,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, namespace: op.ListChanges.GetNamespace()}
 	case *api.Call_ListDeployments, *api.Call_GetDeployment, *api.Call_ListMessages: // their views apply the patterns of the token
 		return rule{right: read}
+	case *api.Call_ListMethods:
+		return rule{right: read, namespace: op.ListMethods.GetNamespace()}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 

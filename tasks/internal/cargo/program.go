@@ -26,6 +26,7 @@ type programSource interface {
 	FoldSource(ctx context.Context, name string) (string, error)
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
+	origin(ctx context.Context, p *Program) Origin
 	inputType(ctx context.Context, function string) *records.Type
 	// asReleased yields the programs that the releases of farm would build from the source of p.
 	asReleased(ctx context.Context, p *Program) iter.Seq[*Program]

@@ -102,7 +102,7 @@ func (a *actions) completionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "completion", Usage: "print a script with which a shell completes farm's command lines", UsageText: "farm completion SHELL",
 		Description: "SHELL is one of " + shells + ". The script completes verbs and flags. While a farm is running, it also completes the names of namespaces, " +
-			"variables, tasks, jobs and nodes.",
+			"variables, methods, tasks, jobs and nodes.",
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			script, ok := completionScripts[args[0]]
 			if !ok {
@@ -144,6 +144,7 @@ type completion struct{ text, about string }
 // arguments. For "" and for missing verbs the shell offers files.
 var argKinds = map[string][]string{
 	"exec": {"ns", ""}, "repl": {"ns", ""}, "set": {"ns", "key", ""}, "get": {"ns", "key", ""}, "remove": {"ns", "key", ""},
+	"call":    {"ns", "deployed method", ""},
 	"scatter": {"ns", "key", ""}, "gather": {"ns", "key", ""},
 	"ns list": {"ns"}, "ns show": {"ns"}, "ns remove": {"ns"}, "ns history": {"ns"}, "ns restore": {"ns"}, "ns undo": {"ns"}, "ns fork": {"ns", ""}, "ns export": {"ns", ""},
 	"task show": {"task"}, "task cancel": {"task"}, "task wait": {"task"}, "task retry": {"task"}, "task remove": {"task"}, "logs": {"task"},
@@ -302,6 +303,8 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		return namespaceCompletions(ctx, conn, last)
 	case "key":
 		return keyCompletions(ctx, conn, l.args[0])
+	case "deployed method":
+		return callCompletions(ctx, conn, l.args[0], last)
 	case "task":
 		return taskCompletions(ctx, conn)
 	case "job":
@@ -440,6 +443,22 @@ func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out [
 	}
 	for _, i := range list {
 		out = append(out, completion{i.Pattern, i.Source})
+	}
+	return out
+}
+
+// callCompletions offers the methods of a namespace. They have their type only if the call needs it, or if the user has begun with it.
+func callCompletions(ctx context.Context, conn *connect.Connection, namespace, last string) (out []completion) {
+	d, err := conn.DeployedMethods(ctx, namespace)
+	if err != nil {
+		return nil
+	}
+	for _, method := range d.Methods {
+		text := strings.TrimPrefix(method, d.Type+".")
+		if !strings.HasPrefix(text, last) {
+			text = method
+		}
+		out = append(out, completion{text, d.Signatures[method].Text})
 	}
 	return out
 }

@@ -39,6 +39,7 @@ type options struct {
 	deployment tasks.Deployment
 	build      tasks.BuildOptions
 	files      []string
+	patterns   []string
 	folder     string
 	addr       string
 	json       bool
@@ -47,13 +48,15 @@ type options struct {
 func (a *actions) deployCommand() *cli.Command {
 	var o options
 	return &cli.Command{
-		Name: "deploy", Usage: "let namespaces run the methods of a program", UsageText: "farm deploy [flags] --ns PATTERN FOLDER",
+		Name: "deploy", Usage: "let namespaces run the methods of a program", UsageText: "farm deploy [flags] --ns PATTERN[=TYPE] FOLDER",
 		Description: "Compile the package in FOLDER, bind it to all namespaces that match PATTERN, also to future ones, and print its version. " +
 			"Callers then need only a namespace and the name of a method. Each call, message, timer and schedule that starts after " +
 			"this command has ended runs the new program, whenever it was submitted. No name can match the patterns of two deployments.\n\n" +
+			"With =TYPE, the namespaces run only the methods of that struct. Repeat --ns for a service with several types: its patterns switch and roll back together. " +
+			"A pattern that includes the pattern of an earlier deployment of the package takes over its versions and timers.\n\n" +
 			"The program first runs once on a worker, where it describes its fields and methods. farm refuses it if it cannot read all state " +
 			"that earlier versions may have stored, or cannot take a call that waits (docs/reference/deployments.md). " +
-			"A version has only the settings of its own flags. Deploying the same program and settings again changes nothing.",
+			"A version has only the settings of its own flags, and farm warns of those that it drops. Deploying the same program and settings again changes nothing.",
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			o.folder, o.addr, o.json = args[0], c.String("addr"), c.Bool("json")
@@ -69,7 +72,12 @@ func (a *actions) deployCommand() *cli.Command {
 func (o *options) flags() []cli.Flag {
 	d := &o.deployment
 	flags := []cli.Flag{
-		&cli.StringFlag{Name: "ns", Usage: "deploy for the namespaces that match `PATTERN`, in which * stands for any text", Destination: &d.Pattern},
+		&cli.GenericFlag{Name: "ns", Usage: "deploy for the namespaces that match `PATTERN`, in which * stands for any text. PATTERN=TYPE serves only that struct; may be repeated",
+			Value: cmdline.Setter(func(text string) error {
+				o.patterns = append(o.patterns, text)
+				return nil
+			})},
+		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of each pattern beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
 		forceFlag(&d.Force),
 		work.FileFlag(&o.files),
 		work.ArgFlag(&d.Args),
@@ -88,11 +96,17 @@ func forceFlag(to *bool) cli.Flag {
 
 // validate checks the options without a farm.
 func (o *options) validate() error {
-	if o.deployment.Pattern == "" {
-		return cmdline.UsageErrorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*' ./bank")
+	if len(o.patterns) == 0 {
+		return cmdline.UsageErrorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*=Account' ./bank")
 	}
-	if strings.ContainsAny(o.deployment.Pattern, ",{") { // the farm would refuse it only after the build
-		return cmdline.UsageErrorf("deploy: a deployment has one pattern such as 'acct-*', and no list or range")
+	if strings.ContainsAny(strings.Join(o.patterns, ""), ",{") { // the farm would refuse it only after the build
+		return cmdline.UsageErrorf("deploy: --ns has one pattern such as 'acct-*', and no list or range; repeat it for further patterns")
+	}
+	if _, err := deploycheck.ParseTargets(o.patterns); err != nil {
+		return cmdline.UsageErrorf("deploy: %v", err)
+	}
+	if slots := o.deployment.Slots; slots < 0 || slots > kinds.MaxDeployedSlots {
+		return cmdline.UsageErrorf("deploy: --slots must be between 0 and %d", kinds.MaxDeployedSlots)
 	}
 	if !work.IsFolder(o.folder) {
 		return cmdline.UsageErrorf("deploy: %s is not the folder of a Go package", o.folder)
@@ -102,6 +116,7 @@ func (o *options) validate() error {
 
 func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
 	d := &o.deployment
+	d.Pattern, d.Together = o.patterns[0], o.patterns[1:]
 	if d.Shared, err = work.SharedFiles(o.files); err != nil {
 		return err
 	}
@@ -165,5 +180,8 @@ func (a *actions) reportSwitch(i *tasks.DeploymentInfo, asJSON bool) error {
 			a.io.Message("nothing has changed: %s has this program and these settings already", i.Pattern)
 		}
 		fmt.Fprintf(a.io.Out, "%s runs version %s\n", i.Pattern, view.VersionText(i))
+		for _, pattern := range i.Together {
+			fmt.Fprintf(a.io.Out, "%s runs version %d\n", pattern, i.Version)
+		}
 	})
 }

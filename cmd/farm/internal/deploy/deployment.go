@@ -71,18 +71,29 @@ func (a *actions) show(i *tasks.DeploymentInfo) {
 		}
 	}
 	line("pattern", i.Pattern)
+	line("type", i.Type)
+	line("together", strings.Join(i.Together, ", "))
 	line("version", view.VersionText(i))
 	line("deployed", view.Time(i.Created))
 	line("by", i.By)
 	line("source", i.Source)
+	line("commit", i.Commit)
 	view.DeploymentSettings(i, line)
 	for _, name := range i.Methods {
 		line("method", name)
+	}
+	for _, name := range i.Methods { // scripts read the lines above as bare names
+		if s, isKnown := i.Signatures[name]; isKnown {
+			line("signature", name+s.Text)
+		}
 	}
 	for _, earlier := range i.Earlier {
 		parts := []string{"version " + view.VersionText(earlier), view.Time(earlier.Created), earlier.Source}
 		if earlier.By != "" {
 			parts = append(parts, "by "+earlier.By)
+		}
+		if earlier.Commit != "" {
+			parts = append(parts, "commit "+earlier.Commit)
 		}
 		line("earlier", strings.Join(parts, ", "))
 	}
@@ -93,7 +104,8 @@ func (a *actions) rollbackCommand() *cli.Command {
 	return &cli.Command{
 		Name: "rollback", Usage: "deploy an earlier version again", UsageText: "farm deployment rollback [flags] PATTERN",
 		Description: "The earlier program, with its files and settings, becomes a new version. It needs no source and no compiler. " +
-			"farm checks it like any other version, so it refuses a program that lacks a field of the present one. The stored state does not go back.",
+			"farm checks it like any other version, so it refuses a program that lacks a field of the present one. The stored state does not go back. " +
+			"All patterns that were deployed together go back together.",
 		Flags: cmdline.ClientFlags(
 			&cli.IntFlag{Name: "to", Usage: "restore version `N` (default: the version before the present one)"},
 			forceFlag(&force)),

@@ -39,9 +39,16 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"exec", "Placement", "addr cpus memory resource label duration"},
 	{"exec", "Queues", "queue key priority"},
 
+	{"call", "Starting and waiting", "detach messages delay at"},
+	{"call", "Duplicates", "id resume unique unique-while"},
+	{"call", "Outputs", "keep json o"},
+	{"call", "Failures", "retries backoff backoff-max timeout deadline"},
+	{"call", "Queues", "queue key priority wait-for-room"},
+	{"call", "Connection", "addr"},
+
 	{"deploy", "What to run", "ns tags arch force"},
 	{"deploy", "Inputs", "file arg"},
-	{"deploy", "Placement", "cpus memory resource label use"},
+	{"deploy", "Placement", "slots cpus memory resource label use"},
 	{"deploy", "Outputs", "json o"},
 	{"deploy", "Connection", "addr timeout"},
 
@@ -110,7 +117,11 @@ var mainFlags = []flagText{
 	{"exec", "retries", "retry a failed task up to N times"},
 	{"exec", "detach", "print the IDs of the tasks instead of waiting"},
 
-	{"deploy", "ns", "deploy for the namespaces that match PATTERN"},
+	{"call", "id", "name the call, so that a repetition has no effect"},
+	{"call", "messages", "also wait for the messages that the method sends"},
+	{"call", "detach", "print the ID of the task instead of waiting"},
+
+	{"deploy", "ns", "serve PATTERN or PATTERN=TYPE; may be repeated"},
 	{"deploy", "file", "pass FILE to each call"},
 	{"deploy", "use", "let each call use GRANT, such as network"},
 	{"deploy", "force", "switch even if that strands stored state or waiting calls"},

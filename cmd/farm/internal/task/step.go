@@ -77,7 +77,7 @@ func (o *stepOptions) isStep(selection string) bool {
 func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
 	words := slices.Concat([]string{"farm", o.verb, "--id", report.ID, "--resume", view.StepRest(report)}, o.kept)
 	args := slices.Clone(o.args)
-	if o.verb == "exec" {
+	if o.verb != "submit" {
 		args[0] = selection
 	} else {
 		words = append(words, "--ns", selection)

@@ -123,7 +123,7 @@ func (o *submitOptions) validate() error {
 		t.AfterWhen = when[0]
 	}
 	if t.Delay > 0 && !t.At.IsZero() {
-		return cmdline.UsageErrorf("submit: use either --delay or --at")
+		return cmdline.UsageErrorf("%s: use either --delay or --at", o.verb)
 	}
 	if o.detach && o.outDir != "" {
 		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
@@ -132,13 +132,13 @@ func (o *submitOptions) validate() error {
 		return cmdline.UsageErrorf("submit: --messages and --resume need --ns")
 	}
 	if tasks.IsSelection(t.Namespace) && t.Unique.Key != "" {
-		return cmdline.UsageErrorf("submit: only one task can hold a unique key, so --unique needs a single namespace")
+		return cmdline.UsageErrorf("%s: only one task can hold a unique key, so --unique needs a single namespace", o.verb)
 	}
 	if err := work.CheckOutDir(o.outDir); err != nil {
 		return err
 	}
 	t.KeepFiles = t.KeepFiles || o.outDir != ""
-	return o.TaskOptions.Validate("submit")
+	return o.TaskOptions.Validate(o.verb)
 }
 
 // runSubmit submits the task. Unless o.detach is set, it also waits for the task and shows it.
@@ -155,6 +155,11 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 		return err
 	}
 	defer conn.Close()
+	return a.submitLoaded(ctx, conn, src, o)
+}
+
+// submitLoaded is runSubmit for a task that has its source and its input.
+func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, src work.Source, o *submitOptions) error {
 	if err := o.Build(ctx, a.io, conn); err != nil {
 		return err
 	}

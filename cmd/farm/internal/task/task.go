@@ -30,7 +30,7 @@ type actions struct {
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.submitCommand(), a.execCommand(), a.taskCommand(), a.logsCommand()}
+	return []*cli.Command{a.submitCommand(), a.execCommand(), a.callCommand(), a.taskCommand(), a.logsCommand()}
 }
 
 func (a *actions) taskCommand() *cli.Command {

@@ -35,6 +35,7 @@ func Compare(present, next *schema.Description) Verdict {
 	for _, old := range before {
 		v.compareStruct(d, old, successor(old, before, d.Structs))
 		v.Changed = append(v.Changed, changedMethods(d, old, structNamed(d.Structs, old.Name))...)
+		v.Warnings = append(v.Warnings, changedResults(d, old, structNamed(d.Structs, old.Name))...)
 	}
 	for _, s := range d.Structs {
 		if s.Obstacle != "" && !s.Nested {

@@ -122,8 +122,9 @@ func (m *matching) free(in schema.Type, at route) (list []route) {
 
 func (m *matching) place(r route, target schema.Field) {
 	m.related = true
+	staysRemoved := m.forArguments && target.Removed // such descriptions have no Discards
 	switch f, path := r.field(), m.path+r.String(); {
-	case f.Removed:
+	case f.Removed && !staysRemoved:
 		m.refuse(path, "the field has the name of a removed field, whose data objects can still have: give it another name, and keep the line %s", tombstone(f))
 	case f.JSON != target.JSON:
 		m.refuse(path, "the field has another name in JSON")
@@ -161,6 +162,7 @@ func (m *matching) lose(r route) {
 	case m.isReceiver:
 		m.refuse(path, "the field is gone, so its variable would stay behind, also if it has moved into an embedded struct: to discard its data, add the line %s. %s", tombstone(f), remedyRename)
 	default:
+		m.lost = append(m.lost, path)
 		m.refuse(path, "the field is gone: to discard its data, add the line %s. %s", tombstone(f), remedyRename)
 	}
 }

@@ -105,6 +105,8 @@ func structRefs(list []schema.Struct) (refs []*schema.Ref) {
 		for j := range s.Methods {
 			s.Methods[j].Params = slices.Clone(s.Methods[j].Params)
 			refs = append(refs, addresses(s.Methods[j].Params)...)
+			s.Methods[j].Results = slices.Clone(s.Methods[j].Results)
+			refs = append(refs, addresses(s.Methods[j].Results)...)
 		}
 	}
 	return refs
@@ -146,14 +148,14 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 // join returns a copy of the next description that also has the present types, and the present structs. The next one
 // has former fields after a rollback, but the present one knows better.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
-	d := &schema.Description{Format: schema.Format, Package: next.Package, Types: []schema.Type{{}}}
+	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, next, false)
 	return d, copyTypes(d, present, true)
 }
 
 // compact returns a description without the types that its structs do not use.
 func compact(joined *schema.Description) *schema.Description {
-	d := &schema.Description{Format: joined.Format, Package: joined.Package, Types: []schema.Type{{}}}
+	d := &schema.Description{Format: joined.Format, Package: joined.Package, Flags: joined.Flags, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, joined, true)
 	return d
 }

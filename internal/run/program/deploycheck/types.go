@@ -22,6 +22,8 @@ type comparison struct {
 	seen       map[pair]bool
 	remembered map[formerKey]bool
 	refusals   []string
+	misfits    []string // the path of each refusal
+	lost       []string // the paths of the old fields with data that have no place
 	warnings   []string
 }
 
@@ -45,6 +47,7 @@ func newComparison(d *schema.Description) *comparison {
 func (c *comparison) refuse(path, format string, args ...any) {
 	if text := path + ": " + fmt.Sprintf(format, args...); !slices.Contains(c.refusals, text) {
 		c.refusals = append(c.refusals, text)
+		c.misfits = append(c.misfits, path)
 	}
 }
 

@@ -118,6 +118,9 @@ func Load(ctx context.Context, dir string, o Options) (*Package, error) {
 	return p, nil
 }
 
+// Tags returns Options.Tags.
+func (p *Package) Tags() []string { return p.tags }
+
 const hostArch = runtime.GOARCH
 
 // locate finds the folder and its toolchain. If the path has links, the module is the one around their

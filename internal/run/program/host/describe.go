@@ -26,6 +26,7 @@ func Describe() schema.Description {
 	names := slices.Sorted(maps.Keys(methods))
 	for _, name := range names {
 		parameters = append(parameters, parametersOf(name)...)
+		parameters = append(parameters, resultsOf(name)...)
 	}
 	refs := value.DescribeParameters(&d, parameters)
 	for _, name := range names {
@@ -38,6 +39,9 @@ func Describe() schema.Description {
 		m := schema.Method{Name: strings.TrimPrefix(name, s.Name+"."), Variadic: t.IsVariadic()}
 		for _, rt := range parametersOf(name) {
 			m.Params = append(m.Params, refs[rt])
+		}
+		for _, rt := range resultsOf(name) {
+			m.Results = append(m.Results, refs[rt])
 		}
 		s.Methods = append(s.Methods, m)
 	}
@@ -53,6 +57,15 @@ func parametersOf(method string) []reflect.Type {
 	list := slices.Collect(reflect.TypeOf(methods[method]).Ins())[1:]
 	if len(list) > 0 && list[0] == contextType {
 		return list[1:]
+	}
+	return list
+}
+
+// resultsOf returns the types of the values that the caller of a method gets.
+func resultsOf(method string) []reflect.Type {
+	list := slices.Collect(reflect.TypeOf(methods[method]).Outs())
+	if len(list) > 0 && isError(list[len(list)-1]) {
+		return list[:len(list)-1]
 	}
 	return list
 }

@@ -28,14 +28,14 @@ type (
 	parser    struct{ Words chan string }
 )
 
-func (b *Bank) Book(context.Context, order, ...int) { b.index, b.copies = nil, nil }
-func (*Client) Pay()                                {}
-func (*posting) Negate()                            {}
-func (*wordIndex) Find()                            {}
-func (*flatFee) Fee() int                           { return 0 }
-func (order) Validate()                             {}
-func (*overdrawn) Error() string                    { return "" }
-func (*parser) Next()                               {}
+func (b *Bank) Book(context.Context, order, ...int)         { b.index, b.copies = nil, nil }
+func (*Client) Pay()                                        {}
+func (*posting) Negate()                                    {}
+func (*wordIndex) Find()                                    {}
+func (*flatFee) Fee() int                                   { return 0 }
+func (order) Validate()                                     {}
+func (*overdrawn) Error() string                            { return "" }
+func (*parser) Next() (chan string, func(), *parser, error) { return nil, nil, nil, nil }
 
 func TestDescribe(t *testing.T) {
 	methodsBefore, typesBefore := methods, ownTypes
@@ -77,6 +77,10 @@ func TestDescribe(t *testing.T) {
 	bank := d.Structs[0]
 	if got := texts(bank.Methods[0].Params); !slices.Equal(got, []string{"host.order", "[]int"}) {
 		t.Errorf("Book has the parameters %q", got)
+	}
+	next := d.Structs[slices.IndexFunc(d.Structs, func(s schema.Struct) bool { return s.Name == "parser" })].Methods[0]
+	if got := texts(next.Results); len(got) != 3 || got[2] != "*host.parser" {
+		t.Errorf("Next has the results %q", got)
 	}
 	fields := d.Types[bank.Fields].Fields
 	if got := texts(d.Types[fields[1].Type].Holds); !slices.Equal(got, []string{"*host.flatFee"}) {

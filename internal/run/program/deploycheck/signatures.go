@@ -1,0 +1,51 @@
+package deploycheck
+
+import (
+	"cmp"
+	"strings"
+
+	"farm/internal/program/schema"
+)
+
+// Signature describes a method for its callers, as api.Signature does.
+type Signature struct {
+	Method, Text string
+	IsString     []bool
+	Variadic     bool
+}
+
+// Signatures describes the methods that a deployment serves.
+func Signatures(d *schema.Description) (list []Signature) {
+	for _, s := range d.Structs {
+		for _, m := range s.Methods {
+			if s.Obstacle == "" {
+				list = append(list, signatureOf(d, s.Name, m))
+			}
+		}
+	}
+	return list
+}
+
+func signatureOf(d *schema.Description, receiver string, m schema.Method) Signature {
+	s := Signature{Method: receiver + "." + m.Name, Variadic: m.Variadic && len(m.Params) > 0}
+	var texts []string
+	for i, ref := range m.Params {
+		t, dots := d.Types[ref], ""
+		if m.Variadic && i == len(m.Params)-1 {
+			t, dots = d.Types[t.Elem], "..."
+		}
+		s.IsString = append(s.IsString, t.Kind == "string")
+		texts = append(texts, dots+t.Text)
+	}
+	s.Text = cmp.Or(m.Signature, "("+strings.Join(texts, ", ")+")")
+	return s
+}
+
+// AddSignatures gives the methods their signatures from the source, which has them by names such as Account.Pay.
+func AddSignatures(d *schema.Description, texts map[string]string) {
+	for _, s := range d.Structs {
+		for i, m := range s.Methods {
+			s.Methods[i].Signature = texts[s.Name+"."+m.Name]
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package gobuild
+
+import (
+	"context"
+	"go/ast"
+	"go/types"
+	"slices"
+	"strings"
+)
+
+// This file finds what a deployment tells people about its receivers, and what a running program cannot know.
+
+// Signatures returns the parameters and results of the methods as the source has them, by names such as Account.Pay.
+func (s *Source) Signatures() map[string]string {
+	texts := map[string]string{}
+	for _, d := range newIndex(s).all {
+		if d.receiver != "" {
+			texts[d.title()] = strings.TrimPrefix(types.ExprString(d.function().Type), "func")
+		}
+	}
+	return texts
+}
+
+// Removers returns the sorted types whose methods seem to call farm.RemoveNamespace, themselves or through other functions
+// of the user's modules. It compares only names, so it is a guess for a warning.
+func (p *Package) Removers(ctx context.Context) (names []string) {
+	imports, _ := p.ownImports(ctx, hostArch, p.Source) // the build has reported their errors
+	functions := map[string][]*decl{}
+	for _, s := range append(imports, p.Source) {
+		for _, d := range newIndex(s).all {
+			if d.function() != nil {
+				functions[d.names[0]] = append(functions[d.names[0]], d)
+			}
+		}
+	}
+	for name, methods := range newIndex(p.Source).methods {
+		if reachesRemoval(methods, functions) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func reachesRemoval(methods []*decl, functions map[string][]*decl) bool {
+	seen := map[string]bool{}
+	for _, m := range methods { // a call of such a name most likely means the type's own method
+		seen[m.names[0]] = true
+	}
+	for queue := slices.Clone(methods); len(queue) > 0; queue = queue[1:] {
+		for n := range ast.Preorder(queue[0].node) {
+			name := nameCalledBy(n)
+			if name == "RemoveNamespace" {
+				return true
+			}
+			if !seen[name] {
+				seen[name] = true
+				queue = append(queue, functions[name]...)
+			}
+		}
+	}
+	return false
+}
+
+// nameCalledBy returns the name of the function or method that a node calls, or "".
+func nameCalledBy(n ast.Node) string {
+	call, isCall := n.(*ast.CallExpr)
+	if !isCall {
+		return ""
+	}
+	switch f := call.Fun.(type) {
+	case *ast.Ident:
+		return f.Name
+	case *ast.SelectorExpr:
+		return f.Sel.Name
+	}
+	return ""
+}

@@ -1,0 +1,7 @@
+package kinds
+
+// Limits of deployments that both clients and the scheduler check.
+const (
+	MaxServicePatterns = 16 // that switch together
+	MaxDeployedSlots   = 1000
+)

@@ -1,0 +1,208 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/program/schema"
+	"farm/internal/run/program/deploycheck"
+	"farm/internal/work/feature"
+	"farm/tasks/internal/cargo"
+)
+
+// This file checks the new versions of a deployment or rollback against the present ones, and asks the farm to switch.
+
+// searchedNamespaces is the number of names among which a wider pattern looks for namespaces that had no deployment.
+const searchedNamespaces = 1000
+
+// service has a new version for each of its patterns.
+type service struct {
+	versions []version
+	parcels  []*cargo.Parcel
+	warnings []string // that do not depend on the present versions
+	force    bool
+}
+
+// version is a version of a deployment before its check.
+type version struct {
+	*api.Deployment
+	description *schema.Description
+}
+
+// switchTo checks versions against the present ones, and deploys them. The farm refuses them if a present version has
+// changed meanwhile, and then the check begins again.
+func (c *Client) switchTo(ctx context.Context, next service) (*DeploymentInfo, error) {
+	present, err := c.presentVersions(ctx, next)
+	if err != nil {
+		return nil, err
+	}
+	for range maxDeployRounds {
+		info, refusal := c.replace(ctx, present, next)
+		if !errors.Is(refusal, ErrConflict) {
+			return info, refusal
+		}
+		base := present
+		if present, err = c.presentVersions(ctx, next); err != nil {
+			return nil, err
+		}
+		if slices.EqualFunc(base, present, func(a, b *api.Deployment) bool { return a.GetVersion() == b.GetVersion() }) {
+			return nil, refusal
+		}
+	}
+	return nil, fmt.Errorf("%w: other clients have deployed %d versions meanwhile; try again", ErrConflict, maxDeployRounds)
+}
+
+// presentVersions returns the version that each new one replaces, or nil for a first one.
+func (c *Client) presentVersions(ctx context.Context, next service) (list []*api.Deployment, err error) {
+	for _, v := range next.versions {
+		present, err := c.deploymentIfAny(ctx, v.Pattern)
+		if err == nil && present == nil {
+			present, err = c.narrowerDeployment(ctx, v)
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, present)
+	}
+	return list, nil
+}
+
+// narrowerDeployment returns the deployment that a new pattern widens, or nil.
+func (c *Client) narrowerDeployment(ctx context.Context, next version) (*api.Deployment, error) {
+	all, err := c.Deployments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	included := slices.DeleteFunc(all, func(d *DeploymentInfo) bool { return !includes(next.Pattern, d.Pattern) })
+	switch {
+	case len(included) == 0:
+		return nil, nil
+	case included[0].Pattern == next.Pattern: // another client has just created it
+	case len(included) > 1:
+		return nil, fmt.Errorf("%w: %s includes the deployments %s and %s, but it can continue the versions of only one: "+
+			"keep their patterns, and add further ones with --ns", ErrConflict, next.Pattern, included[0].Pattern, included[1].Pattern)
+	case included[0].Source != next.Source: // a careless pattern must not take over another service
+		return nil, fmt.Errorf("%w: %s includes the deployment %s, which runs the package %s: "+
+			"choose another pattern, or deploy this package to %[3]s first", ErrConflict, next.Pattern, included[0].Pattern, included[0].Source)
+	default:
+		err = c.conn.Require(ctx, feature.Services)
+	}
+	if errors.Is(err, ErrInvalid) {
+		return nil, fmt.Errorf("%w: %s includes the deployment %s; %w", ErrConflict, next.Pattern, included[0].Pattern, feature.Services.Refusal())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.deploymentIfAny(ctx, included[0].Pattern)
+}
+
+// includes reports whether a pattern matches a name, or all names of another pattern.
+func includes(pattern, other string) bool {
+	matches, _ := path.Match(pattern, other) // the star is the only special character of a pattern
+	return matches
+}
+
+// replace is one round of switchTo.
+func (c *Client) replace(ctx context.Context, present []*api.Deployment, next service) (*DeploymentInfo, error) {
+	var parts []*api.Deploy
+	var overridden []string
+	warnings := slices.Clone(next.warnings)
+	for i, v := range next.versions {
+		part, verdict, err := compareVersions(present[i], v)
+		if err != nil {
+			return nil, err
+		}
+		if len(verdict.Refusals) > 0 && !next.force {
+			return nil, strandedState(present[i], v, verdict.Refusals)
+		}
+		parts = append(parts, part)
+		overridden = appendNew(overridden, verdict.Refusals)
+		warnings = appendNew(warnings, verdict.Warnings)
+		warnings = appendNew(warnings, c.uncheckedWarning(ctx, v.Pattern, present[i].GetPattern()))
+	}
+	msg := parts[0]
+	msg.Others = parts[1:]
+	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
+	r, err := c.farm.Cargo.Do(ctx, call, next.parcels)
+	if next.force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
+		overridden, msg.Force = append(overridden, err.Error()), true
+		r, err = c.farm.Cargo.Do(ctx, call, next.parcels)
+	}
+	if err != nil {
+		return nil, err
+	}
+	info := newDeployment(r.GetDeployment())
+	info.Unchanged, info.Warnings, info.Overridden = info.Version == msg.Base, warnings, overridden
+	return info, nil
+}
+
+// appendNew appends the texts that a list lacks, because the patterns of a service often have the same findings.
+func appendNew(list, texts []string) []string {
+	for _, text := range texts {
+		if !slices.Contains(list, text) {
+			list = append(list, text)
+		}
+	}
+	return list
+}
+
+func strandedState(present *api.Deployment, next version, refusals []string) error {
+	remedy := `docs/state.md has these steps under "Change a type"`
+	if next.Restores != 0 {
+		remedy = "instead of a rollback, deploy the earlier source with these changes"
+	}
+	return fmt.Errorf("%w: the program cannot read all state that version %d may have stored:\n  %s\n"+
+		"%s; --force, or Force in Go, overrides the check", ErrConflict, present.Version, strings.Join(refusals, "\n  "), remedy)
+}
+
+// compareVersions returns the request for a version, and the verdict about it. present can be nil.
+func compareVersions(present *api.Deployment, next version) (msg *api.Deploy, v deploycheck.Verdict, err error) {
+	var before *schema.Description
+	var unreadable error
+	if present != nil {
+		before, unreadable = deploycheck.Decode(present.Description)
+	}
+	v = deploycheck.CompareAs(next.Type, before, next.description)
+	if unreadable != nil {
+		v.Refusals = slices.Insert(v.Refusals, 0, "nothing was checked: "+unreadable.Error())
+	}
+	if before != nil {
+		v.Warnings = append(v.Warnings, droppedSettings(version{Deployment: present, description: before}, next)...)
+	}
+	msg = &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: v.Changed}
+	if present != nil && present.Pattern != next.Pattern {
+		msg.Widens = present.Pattern
+		v.Warnings = append(v.Warnings, fmt.Sprintf("%s takes over the deployment %s with its versions and timers: use the wider pattern from now on", next.Pattern, present.Pattern))
+	}
+	if reflect.DeepEqual(before, v.Description) { // another client can compress it differently
+		next.Description = present.Description
+		return msg, v, nil
+	}
+	next.Description, err = deploycheck.Encode(v.Description)
+	return msg, v, err
+}
+
+// uncheckedWarning returns a warning if namespaces exist before their first deployment. before is the pattern so far, or empty.
+func (c *Client) uncheckedWarning(ctx context.Context, pattern, before string) []string {
+	const unchecked = "farm has not checked whether the program reads their state, because they had no deployment"
+	if pattern == before {
+		return nil
+	}
+	list := &api.ListNamespaces{Pattern: pattern, Limit: searchedNamespaces}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: list}}, false)
+	for _, found := range r.GetNamespaces().GetNamespaces() {
+		if !includes(before, found.Name) {
+			return []string{fmt.Sprintf("namespaces such as %s exist already; %s", found.Name, unchecked)}
+		}
+	}
+	if err != nil || r.GetNamespaces().GetMore() {
+		return []string{"namespaces may exist already; " + unchecked}
+	}
+	return nil
+}
