@@ -32,9 +32,12 @@ func (a *actions) callCommand() *cli.Command {
 		Name: "call", Usage: "call a deployed method, and print its result", UsageText: "farm call [flags] NS METHOD [ARG...]",
 		Description: "METHOD is a name such as Account.Pay. If the deployment names its type, Pay is enough. Give one ARG for each parameter. " +
 			"A parameter of a string type gets its ARG exactly as it is. Every other ARG is JSON, such as 30, true or '{\"Seat\": 7}'. " +
-			"If the method returns an error, farm prints it and exits with 1. Ctrl-C cancels the call.\n\n" + connect.SelectionHelp,
+			"If the method returns an error, farm prints it and exits with 1.\n\n" + connect.SelectionHelp,
 		Flags: cmdline.ClientFlags(flags...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
+			if args[0] == "" {
+				return cmdline.UsageErrorf("call: the name of the namespace is empty")
+			}
 			o.read(c)
 			return a.runCall(c.Context, &o, args[0], args[1], args[2:])
 		}),

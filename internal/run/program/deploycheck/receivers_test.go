@@ -65,6 +65,7 @@ func TestChangedResults(t *testing.T) {
 	)
 	returning := func(sample any) *schema.Description {
 		d := describe[line](t)
+		AddSignatures(d, map[string]string{"Account.Deposit": "()"})
 		if rt := reflect.TypeOf(sample); rt != nil {
 			d.Structs[0].Methods[0].Results = []schema.Ref{value.DescribeParameters(d, []reflect.Type{rt})[rt]}
 		}
@@ -83,4 +84,5 @@ func TestChangedResults(t *testing.T) {
 	check("new field", []line{}, []longer{}, "fail to read result[].Size")
 	check("removed field", longer{}, line{}, "get no value for result.Size")
 	check("no result", 0, nil, "another number of values")
+	wantTexts(t, "unknown result", deploy(t, returning(0), describe[line](t)).Warnings)
 }

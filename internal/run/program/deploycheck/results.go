@@ -16,6 +16,9 @@ func changedResults(d *schema.Description, old schema.Struct, now *schema.Struct
 		if m == nil || len(was.Results) == 0 { // a caller that expects no result ignores a new one
 			continue
 		}
+		if m.Signature == "" { // a rollback to a version of the seventh release, whose results are unknown
+			continue
+		}
 		if harm := harmToCallers(d, was.Results, m.Results); harm != "" {
 			const text = "%s.%s has another result, so callers that were built for the last version %s: rebuild them, or roll back and give the new result to a new method"
 			warnings = append(warnings, fmt.Sprintf(text, old.Name, was.Name, harm))
