@@ -36,7 +36,7 @@ func (l *List) Currency() string      { return farm.Arg("currency") }
 func TestServiceOnARealFarm(t *testing.T) {
 	t.Parallel()
 	f := deployFolder{t, t.TempDir()}
-	startFarm(t, f.dir)
+	nodes := startFarm(t, f.dir)
 	if !strings.Contains(f.expect("worker list -o {{.allows}}", 0).out, "program") && os.Getenv("FARM_TEST_TOOLS") != "required" {
 		t.Skip("this machine cannot confine programs")
 	}
@@ -49,6 +49,7 @@ func TestServiceOnARealFarm(t *testing.T) {
 	f.expect("deploy --ns list-*=List shop", exitRefused, "list-* switches together with cart-eu-*")
 	f.expect("deployment rollback cart-eu-*", exitRefused, "list-* has joined the service after version 1")
 	f.checkCallCommand()
+	f.checkNarrowToken(nodes.Addrs()[0])
 	f.checkCellWarnings()
 
 	f.expect("call --detach --id timer --delay 1h cart-eu-1 Total", 0)
@@ -78,6 +79,22 @@ func (f deployFolder) checkCallCommand() {
 	f.expect("call list-1 Add tea", exitFailed, "no tea")
 	f.expect("call list-1 Total", exitFailed, "it has List.Add, List.Currency")
 	f.expect("call nowhere Cart.Total", exitFailed, "has no deployment")
+}
+
+// checkNarrowToken calls with a token that cannot read the deployment.
+func (f deployFolder) checkNarrowToken(addr string) {
+	token := strings.TrimSpace(f.expect("token create --role run --ns cart-eu-9 web", 0).out)
+	for line, want := range map[string]string{
+		"call cart-eu-9 Add 17":     `["17"]`,
+		"call list-1 Total":         "does not apply",
+		"deployment show cart-eu-*": "does not apply",
+	} {
+		cmd := farmProcess(f.Context(), f.TempDir(), strings.Fields(line)...)
+		cmd.Env = append(cmd.Env, "FARM_ADDR="+addr, "FARM_TOKEN="+token)
+		if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
+			f.Errorf("%s: %s, %v; want %s", line, out, err, want)
+		}
+	}
 }
 
 func (f deployFolder) checkCellWarnings() {
