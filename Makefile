@@ -114,7 +114,7 @@ test-ssh: ## test and measure --ssh with real servers in private networks; needs
 .PHONY: module-path
 module-path: ## rename the Go module: MODULE=example.com/team/farm
 	$(GO) -C tools/dist run ./modulepath ../.. "$(MODULE)"
-	$(GO) generate ./api
+	$(GO) generate ./api ./internal/run/program/runtimesrc
 
 .PHONY: deps
 deps: # download the modules of go.mod

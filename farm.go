@@ -24,6 +24,8 @@ import (
 	"farm/internal/run/program/host"
 )
 
+func init() { host.CheckBuilder() }
+
 // TaskID returns the ID of the running task.
 func TaskID() string { return host.Current("TaskID").Task }
 

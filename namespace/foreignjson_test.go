@@ -12,11 +12,14 @@ import (
 )
 
 type (
-	cents   int
-	packed  string
-	decimal struct{ digits, exponent int }
-	closed  struct{ digits int }
-	order   struct {
+	cents        int
+	packed       string
+	stage        string
+	checkedStage string
+	rawJSON      string
+	decimal      struct{ digits, exponent int }
+	closed       struct{ digits int }
+	order        struct {
 		Note   string
 		Price  cents
 		Tax    *decimal
@@ -26,8 +29,17 @@ type (
 	}
 )
 
-func (p packed) MarshalText() ([]byte, error) { return nil, nil }
-func (c cents) MarshalJSON() ([]byte, error)  { return fmt.Append(nil, int(c)/100), nil }
+func (s checkedStage) MarshalText() ([]byte, error) {
+	if s != "open" && s != "paid" {
+		return nil, errors.New("unknown stage")
+	}
+	return []byte(s), nil
+}
+
+func (s stage) MarshalText() ([]byte, error)   { return []byte(s), nil }
+func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
+func (p packed) MarshalText() ([]byte, error)  { return nil, nil }
+func (c cents) MarshalJSON() ([]byte, error)   { return fmt.Append(nil, int(c)/100), nil }
 func (d decimal) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "%de%d", d.digits, d.exponent), nil
 }
@@ -67,6 +79,9 @@ func TestJSONNeitherErasesNorMisreadsTypesWithMethods(t *testing.T) {
 		{taxed, `[{"Tax":null}]`, ""},
 		{packed("\xff"), `"\ufffd"`, "type packed"},
 		{packed("a"), `"a"`, ""},
+		{[]stage{"open"}, `["paid","open"]`, ""},
+		{map[checkedStage]checkedStage{"open": "open"}, `{"paid":"paid"}`, ""},
+		{rawJSON(`"a"`), `"b"`, "type rawJSON"},
 		{cents(1200), `13`, "type cents"},
 		{struct{ S closed }{closed{1}}, `{"S":{}}`, ""},
 	} {

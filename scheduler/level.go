@@ -278,6 +278,8 @@ const (
 	waitingSchedules = 8
 	// pausesInAllAllocations is the level from which machinePause also applies in the allocations of "farm worker --slurm".
 	pausesInAllAllocations = 8
+	// notedPasses is the level from which a task has a cause if its unique key passes on within its period. See task_duplicates.go.
+	notedPasses = 8
 	// singleAttempts is the level from which a worker with ownAllocationNeed gets nothing in advance.
 	singleAttempts = 8
 	// messageOrigins is the level from which a message knows the client's task that has caused it. See task_origin.go.

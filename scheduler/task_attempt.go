@@ -131,6 +131,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.applyWrites(t, c.Access)
 		}
 		s.noteDuplicates(t, c.Submits, children)
+		s.notePassedKey(t, children)
 		s.noteEndedSubtasks(t, c.Submits, children)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.subtaskToken())

@@ -190,6 +190,33 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 	}
 }
 
+func TestKeyThatPassesWithinItsPeriodIsNotedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		level  uint64
+		mode   string
+		delay  int64
+		causes int
+	}{
+		"within the period": {level: notedPasses, mode: "hour", causes: 1},
+		"earlier level":     {level: notedPasses - 1, mode: "hour"},
+		"after the period":  {level: notedPasses, mode: "hour", delay: 3600 * second},
+		"no period":         {level: notedPasses, mode: "running"},
+	} {
+		s := newSeries(t, c.level, handling("new", keyModes[c.mode]))
+		first := s.end("a", Success, &Submit{ID: "a/1", Body: []byte("2"), Delay: c.delay, Options: handling("new", keyModes[c.mode])})
+		if len(first.Causes) != c.causes {
+			t.Errorf("%s: the causes are %q, want %d", name, first.Causes, c.causes)
+		}
+		if c.delay > 0 {
+			continue
+		}
+		next := s.end("a/1", Success, &Submit{ID: "a/1/1", Body: []byte("3"), Options: handling("new", keyModes[c.mode])})
+		if len(next.Causes) > 0 {
+			t.Errorf("%s: the second step has the causes %q", name, next.Causes)
+		}
+	}
+}
+
 // A key that passes on needs no room among the unique keys.
 func TestKeyPassesAtTheLimit(t *testing.T) {
 	s := newSeries(t, NewestLevel, handling("new", keyModes["running"]))

@@ -14,12 +14,36 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 		return false
 	}
 	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
-	start := s.Clock + c.Delay
+	repeats := s.startsInPeriod(t, c) && s.hasWorkOf(t, c)
+	return !repeats
+}
+
+// startsInPeriod reports whether a task has its unique key for a period, within which a subtask would start.
+func (s *State) startsInPeriod(t *TaskRecord, c *Submit) bool {
+	own, start := t.Options.unique(), s.Clock+c.Delay
 	if c.Options.At > 0 {
 		start = max(start, s.logTime(c.Options.At))
 	}
-	repeats := own.While == WhilePeriod && start < t.Submitted+own.Period && s.hasWorkOf(t, c)
-	return !repeats
+	return own.While == WhilePeriod && start < t.Submitted+own.Period
+}
+
+// notePassedKey adds a cause to a successful task whose unique key gets a second task within its period. The next page of an
+// import needs that, but a crawler does not expect it. Only the first task of such a series gets the cause.
+func (s *State) notePassedKey(t *TaskRecord, children []*Submit) {
+	own := t.Options.unique()
+	if s.Level < notedPasses || own == nil {
+		return
+	}
+	heir := withUniqueKey(children, own.Key)
+	if heir == nil || !s.startsInPeriod(t, heir) {
+		return
+	}
+	if parent := s.Task(t.Parent); parent != nil {
+		if u := parent.Options.unique(); u != nil && u.Key == own.Key {
+			return
+		}
+	}
+	t.addCause(fmt.Sprintf("passed: the unique key runs again within its period, with other code or input; to prevent that, do not submit subtask %s", heir.ID))
 }
 
 // heldByOtherHandler reports whether the task that holds the unique key of a subtask has another handler, so that nobody

@@ -12,7 +12,8 @@ import (
 )
 
 // A caller ignores the fields of a result that its type lacks, so that a newer worker can add some. But if it ignores all
-// of them, the two sides disagree about the names, and the zeros that it would get are no result.
+// of them, the two sides disagree about the names, and the zeros that it would get are no result. The exception is a
+// struct of optional fields, all of which a result can omit.
 
 // checkRead returns an error if a result has data, of which the decoded value has nothing.
 func checkRead(task *Info, decoded reflect.Value) error {
@@ -23,10 +24,12 @@ func checkRead(task *Info, decoded reflect.Value) error {
 	_ = json.Unmarshal(task.Value, &tree) // the caller has decoded it
 	var r reading
 	if r.readsAny(decoded.Type(), tree) || r.missed == "" {
+		warnOnce(r.doubt)
 		return nil
 	}
 	return fmt.Errorf("%w: task %s has succeeded, but nothing of its result fits the type %v, which lacks the field %.100q; "+
-		"the worker may have another version of that type", ErrInvalid, task.ID, decoded.Type(), r.missed)
+		"the worker may have another version of that type. If the result can omit your fields, give them the tag option omitempty",
+		ErrInvalid, task.ID, decoded.Type(), r.missed)
 }
 
 // mayBeUnread reports whether a value consists only of containers and zeros. It saves most results a second decoding.
@@ -61,6 +64,7 @@ func readsItself(t reflect.Type) bool {
 // reading compares decoded JSON with a type.
 type reading struct {
 	missed string // the first key that has data, but no field
+	doubt  string // a warning about a field that counts as optional only because it can be nil
 	fields map[reflect.Type][]jsonfields.Field[reflect.Type]
 }
 
@@ -92,15 +96,37 @@ func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
 	if r.fields[t] == nil {
 		r.fields[t] = jsonfields.Of(t, jsonfields.Reflected)
 	}
+	hasField := false
 	for _, key := range slices.Sorted(maps.Keys(object)) {
 		switch f := jsonfields.Find(r.fields[t], key); {
 		case f != nil && r.readsAny(f.Type, object[key]):
 			return true
-		case f == nil && r.missed == "" && !isBlank(object[key]):
+		case f != nil:
+			hasField = true
+		case r.missed == "" && !isBlank(object[key]):
 			r.missed = key
 		}
 	}
-	return false
+	return !hasField && r.isOptional(t)
+}
+
+// isOptional reports whether a result can omit all fields of a struct.
+func (r *reading) isOptional(t reflect.Type) bool {
+	untagged := ""
+	for _, f := range r.fields[t] {
+		switch k := f.Type.Kind(); {
+		case f.OmitEmpty, f.OmitZero:
+		case k == reflect.Pointer, k == reflect.Slice, k == reflect.Map, k == reflect.Interface:
+			untagged = f.Name
+		default:
+			return false
+		}
+	}
+	if untagged != "" && r.missed != "" {
+		r.doubt = fmt.Sprintf("a result has no field of the type %v, so %s is nil; the worker may have another version of that type. "+
+			"If the result can omit the field, give it the tag option omitempty", t, untagged)
+	}
+	return len(r.fields[t]) > 0
 }
 
 // isBlank reports whether decoded JSON is what a missing key would mean too.

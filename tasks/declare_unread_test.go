@@ -49,3 +49,19 @@ func TestDeclaredResultOfWhichNothingArrives(t *testing.T) {
 	checkUnread[json.RawMessage](t, `{"Cents":990}`, "")
 	checkUnread[[]quote](t, `[]`, "")
 }
+
+func TestDeclaredResultWithoutItsOptionalFields(t *testing.T) {
+	type complaints struct {
+		Count int                `json:",omitempty"`
+		First struct{ Line int } `json:",omitzero"`
+	}
+	type required struct {
+		complaints
+		Total int
+	}
+	checkUnread[complaints](t, `{"Imported":20}`, "")
+	checkUnread[[]complaints](t, `[{"Imported":20}]`, "")
+	checkUnread[struct{ Rejected []int }](t, `{"Imported":20}`, "")
+	checkUnread[complaints](t, `{"First":{"Row":3}}`, "Row")
+	checkUnread[required](t, `{"Imported":20}`, "Imported")
+}

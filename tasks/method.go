@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"farm/api"
+	"farm/internal/program/unsent"
 	"farm/internal/run/program/protocol"
 	"farm/internal/taskopts"
 	"farm/internal/work/feature"
@@ -72,6 +73,7 @@ func encodeArguments(args []any) (*arguments, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: argument %d: %w", ErrLimit, i+1, err)
 		}
+		warnOnce(unsent.Warning("an argument", reflect.ValueOf(arg)))
 		list, size = append(list, encoded), size+len(encoded)
 	}
 	switch {

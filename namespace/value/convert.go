@@ -98,7 +98,11 @@ func (c *converter) root(p part, to *plan) []byte {
 		p = p.resolved()
 	}
 	c.objects = []convertedObject{{from: p, to: to, count: 1}}
-	return c.unit(table, table.header)
+	unit := c.unit(table, table.header)
+	if c.needsLinks {
+		return c.linkedUnit(p.openUnit, c.objects[:1], table, table.header)
+	}
+	return unit
 }
 
 // unit returns the unit whose roots are the present objects.
@@ -195,6 +199,9 @@ type converter struct {
 	private bool     // an unexported field leads to the value that is being written
 
 	evolution *evolution // nil unless the roots are the fields of a receiver
+
+	links      *links // nil outside linkedUnit
+	needsLinks bool   // a reference into another value has got a copy, so linkedUnit must replace the result
 }
 
 // convertedObject is an object of the result.
@@ -247,9 +254,6 @@ func (c *converter) refer(id identity, o convertedObject) {
 		}
 	}
 	if !known {
-		if c.evolution != nil {
-			c.convertOnce(id)
-		}
 		o.private = c.private
 		number = len(c.objects)
 		if number > maxConvertedObjects {
@@ -368,6 +372,9 @@ func (c *converter) direct(p part, to *plan) {
 	case p.isList() && to.kind == kArray:
 		c.array(p, to)
 	case (p.kind() == kMap || p.kind() == kStruct) && to.kind == kMap:
+		if p.kind() == kMap && c.keepsLinksOf(p) {
+			c.noteMap(p, to)
+		}
 		c.out = append(c.out, tagWhole)
 		c.refer(p.identityAs(to), convertedObject{from: p, to: to, form: formMap})
 	case p.hasNames() && to.kind == kStruct:
@@ -438,7 +445,7 @@ func (c *converter) pointer(p part, to *plan) {
 	id := p.identityAs(to)
 	switch {
 	case p.hasPointee():
-		if (c.evolution != nil && c.pointerToField(p, to)) || c.intoArray(p, to) {
+		if c.share(p, to) {
 			return
 		}
 		p = p.pointee()
@@ -456,9 +463,12 @@ func (c *converter) pointer(p part, to *plan) {
 	c.refer(id, convertedObject{from: p, to: to.elem, count: 1})
 }
 
-// intoArray writes a pointer or slice that refers to an element of an array, so that it still shares that array with others.
-// It reports false if the reference must get a copy.
-func (c *converter) intoArray(p part, to *plan) bool {
+// share writes a pointer or slice so that it still shares its memory with others. Outside linkedUnit, it does so only for the
+// elements of an array. It reports false if it has written nothing.
+func (c *converter) share(p part, to *plan) bool {
+	if c.keepsLinksOf(p) {
+		return c.link(p, to)
+	}
 	if c.mode != Exact || p.roots > c.roots || to.elem.minSize == 0 {
 		return false
 	}
@@ -466,20 +476,17 @@ func (c *converter) intoArray(p part, to *plan) bool {
 	if r.tag == tagEmpty {
 		return false
 	}
-	if c.evolution == nil {
-		r.cap = r.len
-	}
 	o := p.objs[r.object]
 	if o.form != formArray || o.typ != p.desc().elem || len(r.steps) > 1 {
 		if r.tag == tagInterior {
-			c.fail("a reference into another part of the value needs types with the same fields on both sides")
+			c.askForLinks()
 		}
 		return false
 	}
 	c.out = append(c.out, r.tag)
 	if p.kind() == kSlice {
 		c.uint(r.len)
-		c.uint(r.cap)
+		c.uint(r.len) // the spare capacity stays behind
 	}
 	first := p.part(o.typ, o.offset)
 	c.refer(identity{first, o.count, to.elem}, convertedObject{from: first, to: to.elem, form: formArray, count: o.count})
@@ -493,7 +500,7 @@ func (c *converter) intoArray(p part, to *plan) bool {
 func (c *converter) slice(p part, to *plan) {
 	first, n := p.span()
 	keepsArray := n > 0 || c.evolution != nil
-	if keepsArray && p.kind() == kSlice && c.intoArray(p, to) {
+	if keepsArray && p.kind() == kSlice && c.share(p, to) {
 		return
 	}
 	b := jsonBuilder{out: c.out}
@@ -651,7 +658,7 @@ func (c *converter) otherVersion(p part, to *plan) bool {
 	switch {
 	case lost == "":
 		c.members(given, to)
-	case c.evolution != nil:
+	case c.links != nil:
 		c.fail("field %s is gone from %s", lost, describeType(to))
 	case p.desc().name == to.name:
 		c.fail("%s has no field %q", describeType(to), lost)

@@ -1,8 +1,10 @@
 package value
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 )
 
 // Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that begin with the same slice
@@ -17,15 +19,15 @@ func (m Mode) copiesForm(f form) bool { return m == Plain || (m == Loose && f ==
 
 // needsCopies reports whether the exported data of a part has a tree, and reaches an object twice.
 func (m Mode) needsCopies(p part) bool {
-	w := m.walkSharing(p)
+	w := m.walkSharing(p, nil)
 	return w.hasTree && w.shares
 }
 
 // sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing than they get, or "".
-// Copies of slices get no warning, because most slices of one array do not overlap.
 func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 	var w sharingWalk
-	_ = caught(func() { w = m.walkSharing(openRoot(unit, 0, MarshalOptions{})) }) // the node reports a unit that it cannot read
+	var used arrayRanges
+	_ = caught(func() { w = m.walkSharing(openRoot(unit, 0, MarshalOptions{}), &used) }) // the node reports a unit that it cannot read
 	switch {
 	case w.room < 0:
 		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
@@ -35,24 +37,62 @@ func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 		const text = "a %v has the same pointer or map in several places, and each place gets its own copy: " +
 			"to keep them shared, declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
+	case w.hasTree && w.shares && used.overlap():
+		const text = "a %v has slices that overlap, or a pointer into a slice, and each of them gets its own copy: " +
+			"to keep them shared, declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
 	}
 	return ""
 }
 
-func (m Mode) walkSharing(p part) (w sharingWalk) {
+// arrayRanges has the elements of arrays to which references lead. Most slices of one array do not overlap, and then nobody
+// notices their copies.
+type arrayRanges []arrayRange
+
+type arrayRange struct{ object, first, end int }
+
+// add adds a reference into an array.
+func (a *arrayRanges) add(r reference, isSlice bool) {
+	first, n := 0, 1
+	if len(r.steps) > 0 {
+		first = r.steps[0]
+	}
+	if isSlice && len(r.steps) <= 1 {
+		n = r.len
+	}
+	if n > 0 {
+		*a = append(*a, arrayRange{r.object, first, first + n})
+	}
+}
+
+// overlap reports whether two ranges have a common element.
+func (a *arrayRanges) overlap() bool {
+	list := *a
+	slices.SortFunc(list, func(x, y arrayRange) int { return cmp.Or(x.object-y.object, x.first-y.first) })
+	for i := 1; i < len(list); i++ {
+		if list[i].object == list[i-1].object && list[i].first < list[i-1].end {
+			return true
+		}
+	}
+	return false
+}
+
+// walkSharing walks the exported data of a part. It fills the ranges unless they are nil.
+func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
 	if !m.copiesForm(formArray) || len(p.objs) == 1 {
 		return w
 	}
-	w = sharingWalk{mode: m, sizes: map[identity]int{}, used: make([]bool, len(p.objs)), room: len(p.data) + maxCopiedBytes}
+	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, used: make([]bool, len(p.objs)), room: len(p.data) + maxCopiedBytes}
 	w.hasTree = w.isAcyclic(p, 0)
 	return w
 }
 
 type sharingWalk struct {
-	mode  Mode
-	sizes map[identity]int // of the trees behind references, or openTarget
-	used  []bool           // by the numbers of the objects
-	room  int              // bytes that are left for the tree; the walk ends if it is negative
+	mode   Mode
+	ranges *arrayRanges     // can be nil
+	sizes  map[identity]int // of the trees behind references, or openTarget
+	used   []bool           // by the numbers of the objects
+	room   int              // bytes that are left for the tree; the walk ends if it is negative
 
 	hasTree       bool
 	shares        bool // some reference needs a copy
@@ -113,6 +153,9 @@ func (w *sharingWalk) follow(p part, depth int) bool {
 	form, wasUsed := p.objs[r.object].form, w.used[r.object]
 	isCopy := wasUsed && w.mode.copiesForm(form)
 	w.used[r.object] = true
+	if w.ranges != nil && form == formArray {
+		w.ranges.add(r, p.kind() == kSlice)
+	}
 	w.shares = w.shares || isCopy
 	w.sharesTargets = w.sharesTargets || (isCopy && form != formArray)
 	if (isCopy || !wasUsed) && !w.spend(p.targetBytes(r)) {

@@ -2,6 +2,7 @@ package value
 
 import (
 	"hash/maphash"
+	"math/big"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -107,6 +108,9 @@ func (h *memoryHash) addEntry(l *mapLayout, key, elem unsafe.Pointer) {
 func (h *memoryHash) addObject(x *object) {
 	if x.form != formMap {
 		h.add(x.addr, x.size())
+		if x.plan.digits {
+			h.addDigits(x.plan, x.addr, x.count)
+		}
 		return
 	}
 	if l := x.plan.layoutOfMap(); l != nil {
@@ -115,6 +119,31 @@ func (h *memoryHash) addObject(x *object) {
 			h.addTable(l, t)
 		}
 	}
+}
+
+// addDigits adds the digits of the big numbers in n consecutive values. Their signs and lengths are in the memory of the values.
+func (h *memoryHash) addDigits(pl *plan, first unsafe.Pointer, n int) {
+	for i := range n {
+		switch p := unsafe.Add(first, uintptr(i)*pl.size); {
+		case pl.rt == bigIntType:
+			h.addWords((*big.Int)(p).Bits())
+		case pl.rt == bigRatType:
+			h.addWords((*big.Rat)(p).Num().Bits())
+			h.addWords((*big.Rat)(p).Denom().Bits())
+		case pl.kind == kArray:
+			h.addDigits(pl.elem, p, pl.len)
+		default:
+			for j := range pl.fields {
+				if f := &pl.fields[j]; f.plan.digits {
+					h.addDigits(f.plan, unsafe.Add(p, f.offset), 1)
+				}
+			}
+		}
+	}
+}
+
+func (h *memoryHash) addWords(words []big.Word) {
+	h.add(unsafe.Pointer(unsafe.SliceData(words)), uintptr(len(words))*unsafe.Sizeof(big.Word(0)))
 }
 
 // pins keeps the immutable values alive whose addresses are in hashed memory: the bytes of strings, the contents of

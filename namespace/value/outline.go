@@ -137,6 +137,18 @@ func (o *outline) bytesOf(s *stretch) []byte {
 	return o.Data[s.at:][:s.length]
 }
 
+// volatileBytes returns the size of the pieces that each update encodes.
+func (o *outline) volatileBytes() (n int) {
+	for _, s := range o.sections {
+		for _, x := range s.pieces {
+			if x.volatile {
+				n += x.length
+			}
+		}
+	}
+	return n
+}
+
 // typeAt returns the type with a number.
 func (o *outline) typeAt(number int) *plan {
 	if number < o.types.first {

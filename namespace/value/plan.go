@@ -67,6 +67,7 @@ type plan struct {
 	depth   int  // levels of nested arrays and structs
 	refs    bool // values can contain references or can be refused, so graph.walk must visit them
 	pins    int  // immutable values whose addresses a value contains, see the type pins
+	digits  bool // a value contains a big.Int or a big.Rat, whose digits lie outside its memory
 	len     int  // length of an array type
 	key     *plan
 	elem    *plan
@@ -524,6 +525,7 @@ func finishAll[K comparable](made map[K]*plan) {
 // may be unfinished, but they do not matter here.
 func (p *plan) finish() {
 	p.size, p.pins = p.rt.Size(), countPins(p)
+	p.digits = hasDigits(p)
 	switch p.kind {
 	case kFloat32:
 		p.minSize = 4

@@ -282,10 +282,13 @@ func (t *programTypes) underlying(p *plan) string {
 	return kindNames[p.kind]
 }
 
-// leavesOutBelow reports whether a used struct other than the given one has a field that is left out.
-func (t *programTypes) leavesOutBelow(top *plan) bool {
+// hasCacheBelow reports whether a used struct other than the given one has a field that could keep data of a failed call.
+// Blank fields and the state of a protobuf message are not stored either, but have no such data.
+func (t *programTypes) hasCacheBelow(top *plan) bool {
+	isCache := func(f reflect.StructField) bool { return f.Name != "_" && isLeftOut(f) }
 	for p := range t.used {
-		if p != top && p.pkg == declaredPath && p.kind == kStruct && len(p.fields) < p.rt.NumField() {
+		leavesOut := p.pkg == declaredPath && p.kind == kStruct && len(p.fields) < p.rt.NumField()
+		if p != top && leavesOut && slices.ContainsFunc(storedFields(p.rt), isCache) {
 			return true
 		}
 	}

@@ -99,7 +99,7 @@ func (r *Receiver) ClearCaches() (complete bool) {
 			settable(v).SetZero()
 		}
 	}
-	return !r.types.leavesOutBelow(r.plan)
+	return !r.types.hasCacheBelow(r.plan)
 }
 
 // Decode sets the fields of a unit. Their types can be other versions of the stored types. With adopt, a single field
@@ -134,6 +134,14 @@ func (r *Receiver) Decode(u Unit, adopt bool) (err error) {
 func (r *Receiver) convert(unit []byte, roots []Root, adopt bool) ([]byte, error) {
 	if len(roots) == 1 && !r.plan.discards(roots[0].Name) {
 		stored, to := openRoot(unit, 0, MarshalOptions{}), planOf(roots[0].Type, nil)
+		// All fields of a renamed receiver are adopted, and only evolve knows the types in their interfaces.
+		if adopt && stored.isVersionOf(to) {
+			var evolved []byte
+			_ = caught(func() { evolved, _ = r.evolve(unit, roots) }) // the conversion below accepts more, or has the error
+			if evolved != nil {
+				return evolved, nil
+			}
+		}
 		if adopt || Exact.keepsBodies(stored, to.singleTable()) {
 			return Exact.convert(stored, to), nil
 		}

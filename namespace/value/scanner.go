@@ -22,6 +22,8 @@ type scanner struct {
 	start  int   // offset of the current piece
 	piece  piece // its edges, types and volatility so far
 	pins   pins  // a buffer
+
+	enclosed int // entries of maps and interfaces around the current value; memoryHash.addDigits does not look into them
 }
 
 // These numbers divide changes.BlockBytes. Small objects and entries have smaller pieces, because each of them costs a look-up.
@@ -159,12 +161,14 @@ func (s *scanner) endPiece(memory []object) *piece {
 }
 
 func (s *scanner) entry(m *plan) {
+	s.enclosed++
 	edges := len(s.piece.edges)
 	s.value(m.key)
 	if len(s.piece.edges) > edges {
 		s.outline.frozen = true
 	}
 	s.value(m.elem)
+	s.enclosed--
 }
 
 // elements reads n consecutive values.
@@ -196,7 +200,8 @@ func (s *scanner) value(pl *plan) {
 		s.off += pl.minSize
 	case kString, kOpaque:
 		s.bytes(s.int())
-		if pl.opaque != nil && !slices.Contains(transparentTypes, pl.rt) {
+		isHashed := pl.digits && s.enclosed == 0
+		if pl.opaque != nil && !isHashed && !slices.Contains(transparentTypes, pl.rt) {
 			s.piece.volatile = true
 		}
 	case kArray:
@@ -227,7 +232,9 @@ func (s *scanner) heldValue() {
 	if number >= s.outline.types.first && !slices.Contains(s.piece.types, number) {
 		s.piece.types = append(s.piece.types, number)
 	}
+	s.enclosed++
 	s.value(s.outline.typeAt(number))
+	s.enclosed--
 }
 
 func (s *scanner) function() {

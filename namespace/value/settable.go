@@ -46,7 +46,7 @@ func isSettable(rt reflect.Type) bool {
 	case isReal(k):
 		return isIntegerKind(k) && isEnum(rt)
 	case implementsMarshaler(rt):
-		return false
+		return k == kString && isEnum(rt)
 	case k == kStruct:
 		return !slices.ContainsFunc(slices.Collect(rt.Fields()), isHidden)
 	}
@@ -56,27 +56,47 @@ func isSettable(rt reflect.Type) bool {
 // enums has the results of isEnum by their types.
 var enums sync.Map
 
-// isEnum reports whether an integer type writes names. Amounts such as "12.00", "$0" and "EUR 0,00" are no names.
+// isEnum reports whether an integer type writes names, or a string type its own text.
 func isEnum(rt reflect.Type) bool {
 	if is, known := enums.Load(rt); known {
 		return is.(bool)
 	}
-	j, err := jsonOfNumber(rt, 0)
+	test := writesNames
+	if rt.Kind() == reflect.String {
+		test = writesItsText
+	}
+	is := test(rt)
+	enums.Store(rt, is)
+	return is
+}
+
+// writesItsText reports whether a string type leaves a sample as it is, or refuses it as an unknown name. A method that encodes,
+// masks, trims or folds its text changes the sample.
+func writesItsText(rt reflect.Type) bool {
+	const sample = " Sample text_1"
+	j, err := jsonOfSample(rt, sample)
+	if err != nil { // a MarshalJSON can also fail because it writes its text as a number or as raw JSON
+		return !reflect.PointerTo(rt).Implements(methodTypes["MarshalJSON"])
+	}
+	return string(j) == `"`+sample+`"`
+}
+
+// writesNames reports whether an integer type writes names. Amounts such as "12.00", "$0" and "EUR 0,00" are no names.
+func writesNames(rt reflect.Type) bool {
+	j, err := jsonOfSample(rt, 0)
 	if err != nil || string(j) == "null" { // many enums begin with 1
-		j, err = jsonOfNumber(rt, 1)
+		j, err = jsonOfSample(rt, 1)
 	}
 	var name string
 	isText := err == nil && strings.HasPrefix(string(j), `"`) && json.Unmarshal(j, &name) == nil
 	first, _ := utf8.DecodeRuneInString(name)
 	isName := name == "" || unicode.IsLetter(first)
-	is := isText && isName && !strings.ContainsAny(name, ".,")
-	enums.Store(rt, is)
-	return is
+	return isText && isName && !strings.ContainsAny(name, ".,")
 }
 
-func jsonOfNumber(rt reflect.Type, n int) (j []byte, err error) {
+func jsonOfSample(rt reflect.Type, sample any) (j []byte, err error) {
 	defer recoverMethod(&err)
 	pointer := reflect.New(rt)
-	pointer.Elem().Set(reflect.ValueOf(n).Convert(rt))
+	pointer.Elem().Set(reflect.ValueOf(sample).Convert(rt))
 	return json.Marshal(pointer.Interface())
 }

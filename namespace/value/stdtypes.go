@@ -15,6 +15,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"regexp"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -86,3 +87,17 @@ func addNamedTypes(t reflect.Type, to map[string]reflect.Type) {
 
 // FindsType reports whether Decode finds a named type of the standard library without an engine.
 func FindsType(pkg, name string) bool { return stdTypes[pkg+"."+name] != nil }
+
+var bigIntType, bigRatType = reflect.TypeFor[big.Int](), reflect.TypeFor[big.Rat]()
+
+// hasDigits returns plan.digits for a type whose components are finished.
+func hasDigits(pl *plan) bool {
+	switch pl.kind {
+	case kOpaque:
+		return pl.rt == bigIntType || pl.rt == bigRatType
+	case kArray:
+		return pl.elem.digits
+	default:
+		return slices.ContainsFunc(pl.fields, func(f field) bool { return f.plan.digits })
+	}
+}

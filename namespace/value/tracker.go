@@ -64,7 +64,7 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	if err != nil {
 		return err
 	}
-	reshaped := map[string]changes.Cause{}
+	reshaped := causes{}
 	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots, reshaped), reshaped)
 	if err != nil {
 		for _, r := range roots {
@@ -79,7 +79,7 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	for i, r := range list {
 		list[i] = revision{} // frees its data as soon as that is stored
 		size := len(r.Data) + r.patch.Growth()
-		t.noteWhole(r, reshaped[r.Names[0]])
+		t.noteWhole(r, reshaped.of(r.Names))
 		stored := store(r.Unit, r.patch)
 		if r.outline != nil {
 			r.outline.Data = stored[len(stored)-size:]
@@ -89,15 +89,34 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	return nil
 }
 
-// noteWhole tells Notes why all of a revision or of its maps was encoded. It must precede keep.
+// causes says why variables get no patch. It has all names of a unit, because units can join and split in the same step.
+type causes map[string]changes.Cause
+
+func (c causes) set(names []string, cause changes.Cause) {
+	for _, name := range names {
+		c[name] = cause
+	}
+}
+
+// of returns the first cause that some variables have, or "".
+func (c causes) of(names []string) (cause changes.Cause) {
+	for _, name := range names {
+		cause = cmp.Or(cause, c[name])
+	}
+	return cause
+}
+
+// noteWhole tells Notes why all of a revision or a large part of it was encoded. It must precede keep.
 func (t *Tracker) noteWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:
 		t.Notes.Encoded(name, len(r.Data), changes.Untracked)
-	case r.outline == t.outlines[name]:
+	case r.outline != t.outlines[name]:
+		t.Notes.Encoded(name, len(r.Data), cmp.Or(reshaped, changes.Fresh))
+	case r.wholeMaps >= changes.WholeBytes:
 		t.Notes.Encoded(name, r.wholeMaps, changes.UntrackedMap)
 	default:
-		t.Notes.Encoded(name, len(r.Data), cmp.Or(reshaped, changes.Fresh))
+		t.Notes.Encoded(name, r.outline.volatileBytes(), changes.HiddenState)
 	}
 }
 
@@ -120,7 +139,7 @@ func (t *Tracker) Unchanged(c Codec, roots []Root) (names []string) {
 	if err != nil {
 		return nil
 	}
-	for _, r := range t.updateOutlines(c, roots, map[string]changes.Cause{}) {
+	for _, r := range t.updateOutlines(c, roots, causes{}) {
 		if len(r.patch) > 0 || len(r.added) > 0 { // a new object with the old bytes can belong to another variable
 			t.Forget(r.Names[0])
 			continue
@@ -156,8 +175,8 @@ func (t *Tracker) keep(o *outline) {
 }
 
 // updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots. If no patch
-// can describe the change of a unit, it adds the cause to reshaped, under the first name of the unit.
-func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]changes.Cause) (list []revision) {
+// can describe the change of a unit, it adds the cause to reshaped.
+func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped causes) (list []revision) {
 	updated := map[*outline]bool{}
 	for _, root := range roots {
 		o := t.outlines[root.Name]
@@ -176,9 +195,9 @@ func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]chan
 		t.Forget(root.Name)
 		switch {
 		case errors.Is(err, errRenumbers):
-			reshaped[o.Names[0]] = changes.EarlierRelease
+			reshaped.set(o.Names, changes.EarlierRelease)
 		case !errors.Is(err, errMostlyNew):
-			reshaped[o.Names[0]] = changes.Reshaped
+			reshaped.set(o.Names, changes.Reshaped)
 		}
 	}
 	return list
@@ -197,13 +216,13 @@ func (o *outline) rootsAmong(roots []Root) (own []Root) {
 
 // addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines that have
 // begun to share memory with other variables are forgotten, and their roots join the others.
-func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped map[string]changes.Cause) ([]revision, error) {
+func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped causes) ([]revision, error) {
 	keepApart := func(objects []object, owner *outline) {
 		list = slices.DeleteFunc(list, func(r revision) bool {
 			shares := r.outline != owner && r.outline.overlaps(objects)
 			if shares {
 				t.Forget(r.Names[0])
-				reshaped[r.Names[0]] = changes.Reshaped
+				reshaped.set(r.Names, changes.Reshaped)
 			}
 			return shares
 		})

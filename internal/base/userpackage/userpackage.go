@@ -25,8 +25,26 @@ func Set(symbol string) {
 	arguments = strings.NewReplacer(pairs...)
 }
 
-// InCell returns the import path and the name that a type has in a cell. Outside programs it returns its arguments.
+// module is the path of farm's module, which "make module-path" changes.
+const module = "farm"
+
+// The import paths of package coord. Cells and stored values keep theirs when the module gets another path.
+const (
+	compiledCoord = module + "/coord"
+	coordInCells  = "farm/coord"
+)
+
+// ImportInCell returns the path with which a cell imports a package of compiled code.
+func ImportInCell(pkg string) string {
+	if pkg == compiledCoord {
+		return coordInCells
+	}
+	return pkg
+}
+
+// InCell returns the import path and the name that a type has in a cell. Outside programs only package coord can differ.
 func InCell(pkg, name string) (string, string) {
+	pkg, name = ImportInCell(pkg), strings.ReplaceAll(name, compiledCoord+".", coordInCells+".")
 	if arguments == nil {
 		return pkg, name
 	}

@@ -118,6 +118,15 @@ func (o *Output) Finish(t *tasks.Info) {
 	}
 }
 
+// ShowWarnings prints only the warnings in the log of a finished task. They can say that its value lacks something.
+func (o *Output) ShowWarnings(t *tasks.Info) {
+	for line := range strings.Lines(t.Stderr + "\n" + t.StderrEnd) {
+		if strings.HasPrefix(line, "warning: ") {
+			fmt.Fprintln(o.err, Visible(strings.TrimSpace(line)))
+		}
+	}
+}
+
 // SlowWarning returns the notice of a task with slow steps, or "". Only one task of a namespace gets that warning.
 func SlowWarning(t *tasks.Info) string {
 	if len(t.Slow) == 0 {

@@ -33,7 +33,8 @@
 //     has no dropped data, and every release reads it. [Verify] checks this in tests.
 //  2. Equal memory means an equal encoding. Memory contains only the addresses of its strings and of the
 //     values in its interfaces. These are immutable, and the outline keeps them and all objects alive, so no other
-//     value can get their addresses. A piece with other hidden state, such as a big.Int or a function, is always encoded.
+//     value can get their addresses. The hash of an object includes the digits of its big.Int and big.Rat values. A piece
+//     with other hidden state, such as a big.Float or a function, is always encoded.
 //  3. The variables of a unit share memory, and no other variable that the code can reach refers to that memory.
 //
 // The tracker forgets the outline and encodes the whole unit if 3 does not hold, if much of the unit is new, if a

@@ -23,6 +23,7 @@ const (
 	Fresh          Cause = "new"        // the variable is new, or much of its memory is
 	Reshaped       Cause = "references" // no patch can describe its new references
 	UntrackedMap   Cause = "map"        // any entry of a map in it could have changed
+	HiddenState    Cause = "hidden"     // many of its values can change although their memory stays the same
 	Untracked      Cause = "untracked"  // it can have no outline
 	EarlierRelease Cause = "release"    // its references have changed, and a worker of an earlier release can get it
 )

@@ -119,10 +119,30 @@ func TestInstallRenamedModule(t *testing.T) {
 	testcmd.Run(t, bin, "go", "install", command)
 	testcmd.Contains(t, testcmd.Run(t, bin, "./farm", "version"), "farm v0.1.0 ")
 
-	// The renamed program reads the data of this one, including types of the package for cells.
+	// The renamed program reads the data of this one, including types of the packages for cells.
 	t.Setenv("FARM_ADDR", "")
 	t.Setenv("FARM_CONFIG_DIR", t.TempDir())
 	testcmd.Run(t, testcmd.Checkout, "go", "build", "-o", bin+"/before", "./cmd/farm")
 	testcmd.Run(t, bin, "./before", "exec", "c0", `import "farm"; a := farm.Task{ID: "kept"}`)
+	testcmd.Run(t, bin, "./before", "exec", "desk", `import "farm/coord"; var Inbox coord.Mailbox[string]; Inbox.Put("letter")`)
 	testcmd.Contains(t, testcmd.Run(t, bin, "./farm", "exec", "c0", "a.ID"), "kept")
+	testcmd.Contains(t, testcmd.Run(t, bin, "./farm", "exec", "desk", "Inbox.Take()"), "letter")
+}
+
+// The tests of package compat open the data and the backups of all releases, and continue their work.
+func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
+	if !*testcmd.Full {
+		t.Skip("it compiles all of farm again, so it needs -full")
+	}
+	testcmd.Need(t, "make")
+	source, _ := copyOfFarm(t)
+	testcmd.Run(t, source, "make", "module-path", "MODULE=example.com/team/farm")
+	if changed := testcmd.Run(t, source, "git", "status", "--short", "compat/testdata/stored"); changed != "" {
+		t.Fatalf("the rename has changed the data of releases:\n%s", changed)
+	}
+	const tests = "^Test(ReleasedData|ReleasedBackups|SecuredData|Stored.*|ArchiveIsCurrent)$"
+	out := testcmd.Run(t, source, "go", "test", "-vet=off", "-v", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
+	for _, name := range []string{"TestReleasedData", "TestReleasedBackups", "TestStoredWork", "TestStoredState"} {
+		testcmd.Contains(t, out, "--- PASS: "+name+" ")
+	}
 }

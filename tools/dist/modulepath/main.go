@@ -3,8 +3,8 @@
 //	modulepath CHECKOUT example.com/team/farm
 //
 // It changes the paths of packages wherever they occur: in imports, strings, comments and pages. The
-// package that cells import keeps its name, because namespaces store source code that uses it. Only the files that the plain
-// go command compiles import the package in the root of the module by its new path.
+// two packages that cells import, farm and farm/coord, keep their paths, because namespaces store source code and types with
+// them. Only the files that the plain go command compiles import these packages by their new paths.
 package main
 
 import (
@@ -85,6 +85,9 @@ func readCheckout(dir string) (map[string][]byte, error) {
 	return files, nil
 }
 
+// cellLibrary is the only folder with a package that cells import.
+const cellLibrary = "coord"
+
 // renamer finds the old module path. Each pattern has the text before and after it as groups.
 type renamer struct {
 	from, to                        string
@@ -94,7 +97,7 @@ type renamer struct {
 func newRenamer(from, to string, files map[string][]byte) *renamer {
 	var folders []string
 	for name := range files {
-		if folder, _, ok := strings.Cut(name, "/"); ok && filepath.Ext(name) == ".go" {
+		if folder, _, ok := strings.Cut(name, "/"); ok && filepath.Ext(name) == ".go" && folder != cellLibrary {
 			folders = append(folders, regexp.QuoteMeta(folder))
 		}
 	}
@@ -120,7 +123,7 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	case ".mod":
 		return r.inModule.ReplaceAll(text, replacement)
 	case ".go":
-		text = r.rewriteRootImport(name, r.constant.ReplaceAll(text, replacement))
+		text = r.rewriteCellImports(name, r.constant.ReplaceAll(text, replacement))
 		if bytes.Equal(text, old) {
 			return old
 		}
@@ -132,19 +135,24 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	return text
 }
 
-// rewriteRootImport changes the import of the package in the root of the module. Cells and test programs, which have
-// a build constraint or lie in a folder testdata, get that package from farm.
-func (r *renamer) rewriteRootImport(name string, text []byte) []byte {
-	if bytes.HasPrefix(text, []byte("//go:build ")) || slices.Contains(strings.Split(name, "/"), "testdata") {
+// rewriteCellImports changes the imports of the packages that cells have too. Cells, which have a build constraint, get both
+// packages from farm. Test programs, which lie in a folder testdata, get only the package in the root from farm.
+func (r *renamer) rewriteCellImports(name string, text []byte) []byte {
+	if bytes.HasPrefix(text, []byte("//go:build ")) {
 		return text
 	}
 	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
 	if err != nil {
 		return text
 	}
-	for _, spec := range file.Imports {
-		if spec.Path.Value == strconv.Quote(r.from) {
-			return slices.Concat(text[:spec.Path.Pos()-file.FileStart], []byte(strconv.Quote(r.to)), text[spec.Path.End()-file.FileStart:])
+	paths := map[string]string{r.from + "/" + cellLibrary: r.to + "/" + cellLibrary}
+	if !slices.Contains(strings.Split(name, "/"), "testdata") {
+		paths[r.from] = r.to
+	}
+	for _, spec := range slices.Backward(file.Imports) {
+		old, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+		if path := paths[old]; path != "" {
+			text = slices.Concat(text[:spec.Path.Pos()-file.FileStart], []byte(strconv.Quote(path)), text[spec.Path.End()-file.FileStart:])
 		}
 	}
 	return text

@@ -18,6 +18,10 @@ func TestRename(t *testing.T) {
 		"bank/a.go":     "package bank\n\nimport \"@\"\n\nconst cell = `import \"old\"`\n",
 		"bank/cell.go":  "//go:build ignore\n\npackage bank\n\nimport \"old\"\n",
 		"testdata/a.go": "package a\n\nimport \"old\"\n",
+		"coord/a.go":    "package coord\n\nconst stored = \"old/coord\"\n",
+		"desk/a.go":     "package desk\n\nimport (\n\t\"@\"\n\t\"@/coord\"\n)\n\nconst cell = `import \"old/coord\"`\n",
+		"desk/cell.go":  "//go:build ignore\n\npackage desk\n\nimport \"old/coord\"\n",
+		"testdata/b.go": "package a\n\nimport \"@/coord\"\n",
 		"README.md":     "`go doc @/tasks`, cmd/old/tasks.go, .old/tasks, old/tasksets",
 		"state.db":      "\x00old/tasks",
 	}

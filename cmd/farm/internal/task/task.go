@@ -262,6 +262,8 @@ func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *task
 		}
 		if in.Call == "" && i.Job == "" {
 			out.Finish(i)
+		} else {
+			out.ShowWarnings(i)
 		}
 	}
 	if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, asJSON, ""); err != nil {

@@ -31,7 +31,7 @@ func TestCheckAgreesWithTheDecoder(t *testing.T) {
 func (h *histories) judge(t *testing.T) {
 	dir := t.TempDir()
 	file, overlay := filepath.Join(dir, "versions.go"), filepath.Join(dir, "overlay.json")
-	const head = "package main\n\nimport (\n\t\"reflect\"\n\t\"sync\"\n\t\"time\"\n)\n\nvar _ = []any{sync.Mutex{}, time.Time{}}\n\nvar versions = []version{\n"
+	const head = "package main\n\nimport (\n\t\"container/list\"\n\t\"reflect\"\n\t\"sync\"\n\t\"time\"\n)\n\nvar _ = []any{list.List{}, sync.Mutex{}, time.Time{}}\n\nvar versions = []version{\n"
 	replaced := succeeds(json.Marshal(map[string]any{"Replace": map[string]string{"testdata/oracle/versions.go": file}}))(t)
 	for path, text := range map[string]string{file: head + strings.Join(h.versions, "") + "}\n", overlay: string(replaced)} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -145,6 +145,9 @@ func (p program) source() string {
 			if f.isTagged {
 				tag = " `farm:\"-\"`"
 			}
+			if f.wrap == orderedMap {
+				typ += "]"
+			}
 			fmt.Fprintf(&b, "%s %s%s%s; ", f.name, strings.Replace(f.wrap, "key", p[key].name, 1), typ, tag)
 		}
 		b.WriteString("}\n")
@@ -174,7 +177,11 @@ var (
 	wraps = []string{"", "", "", "[]", "*", "[2]", "map[string]", "map[int32]", "map[key]"}
 )
 
+// orderedMap is a further wrap, for a generic type whose pointers lead to its own field.
+const orderedMap = "ordered["
+
 func (g *generator) program() program {
+	wraps := append([]string{orderedMap, orderedMap, orderedMap}, wraps...)
 	p := make(program, roles)
 	for role := range p {
 		p[role].name = g.name("T")
@@ -187,6 +194,12 @@ func (g *generator) program() program {
 		field{name: "Any", basic: "shape"}, field{name: "Keys", wrap: "map[key]", basic: "bool"})
 	add(nested, field{role: baseOfNested}, field{name: "Inner", wrap: pick(g, wraps), role: inner})
 	add(inner, field{name: "Next", wrap: "*", role: inner}, field{name: "Lock", basic: "sync.Mutex"})
+	// These fields can share their memory with others.
+	add(receiver, field{name: "Current", wrap: "*", role: inner}, field{name: "List", basic: "list.List"})
+	number := pick(g, numberTypes)
+	for _, wrap := range []string{"[2]", "[]", "*"} {
+		add(pick(g, []int{receiver, nested, baseOfNested, inner}), field{name: g.name("F"), wrap: wrap, basic: number})
+	}
 	return p
 }
 
@@ -288,7 +301,7 @@ func (g *generator) doubtfulEdit(p program, role, i int) (name, want string) {
 	case choice == 1:
 		s.fields = slices.Delete(s.fields, i, i+1)
 		return "drop", ""
-	case f.basic == "", f.basic == "sync.Mutex", f.basic == "shape":
+	case f.basic == "", f.basic == "sync.Mutex", f.basic == "shape", f.basic == "list.List":
 		return "", ""
 	case choice == 2 && isFree:
 		other.fields = append(other.fields, field{name: f.name, basic: pick(g, basicTypes)})

@@ -57,6 +57,9 @@ func (p *Package) compileError(err error) error {
 		e.Output, e.Advice = "", fmt.Sprintf("%s.sum lacks checksums, and farm writes nothing into your module: run \"go list -deps\" in %s once", p.userPath(p.tool.GOWORK), p.Dir)
 	case p.tool != nil && !p.tool.hasModule() && (strings.Contains(e.Output, "no required module provides") || strings.Contains(e.Output, "is not in std")):
 		e.Advice = fmt.Sprintf("%s has no go.mod, so it can import only the standard library and \"farm\": run \"go mod init NAME\" and \"go mod tidy\" there", p.Dir)
+	case p.isOutdated:
+		e.Advice = "this farm command is older than the version of farm in go.mod, and compiles programs with its own package farm: " +
+			"if that package lacks a name, upgrade the command"
 	}
 	return e
 }

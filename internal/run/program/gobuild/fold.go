@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"farm/internal/base/userpackage"
 )
 
 // Fold is a cell with a function of the user's package, and with the declarations that it needs.
@@ -82,7 +84,7 @@ func (p *Package) needsOf(ctx context.Context, name string) (*needs, error) {
 // obstacle describes what keeps a declaration out of a cell, as the end of "a cell, which …".
 func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 	for _, i := range g.usesOf(d).imports {
-		if !g.packages[i.path].Standard && !strings.HasPrefix(i.path, "gonum.org/v1/gonum/") && i.path != "farm/coord" {
+		if !g.packages[i.path].Standard && !strings.HasPrefix(i.path, "gonum.org/v1/gonum/") && userpackage.ImportInCell(i.path) != "farm/coord" {
 			return i.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", i.path, p.Dir)
 		}
 	}
@@ -297,7 +299,7 @@ func (w *cellWriter) writeImports(wanted func(path string) bool) {
 		if name != w.n.packages[use.path].Name {
 			w.text = append(w.text, name+" "...)
 		}
-		w.text = fmt.Appendf(w.text, "%q\n", use.path)
+		w.text = fmt.Appendf(w.text, "%q\n", userpackage.ImportInCell(use.path))
 	}
 }
 

@@ -38,6 +38,7 @@ func (p *Package) findWithRuntime(ctx context.Context) (listed, error) {
 		if !isLibrary(l) {
 			continue
 		}
+		p.isOutdated = p.isOutdated || isLaterRelease(l)
 		if err := p.replaceLibrary(l); err != nil {
 			return listed{}, fmt.Errorf("replace the package %s by the runtime: %w", l.ImportPath, err)
 		}
@@ -72,6 +73,15 @@ func isLibrary(l listed) bool {
 	}
 	_, err := os.Stat(filepath.Join(l.Dir, "internal", "run", "program", "host"))
 	return err == nil
+}
+
+// isLaterRelease reports whether the library has the runtime of a release that this builder does not know.
+func isLaterRelease(library listed) bool {
+	archives, _ := os.ReadDir(filepath.Join(library.Dir, "internal", "run", "program", "runtimesrc", "releases")) // a vendored module can lack them
+	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
+		release, isArchive := strings.CutSuffix(e.Name(), ".zip")
+		return isArchive && !slices.Contains(runtimesrc.Releases(), release)
+	})
 }
 
 // replaceLibrary hides the files of the library. If it has another import path than the runtime, one file takes their place.

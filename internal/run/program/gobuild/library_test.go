@@ -123,3 +123,19 @@ func wantLibraryInCommand(t *testing.T, dir, path string) {
 func TestProgramInsideTheLibrarysModule(t *testing.T) {
 	wantParts(t, output(t, build(t, "../../../dev/till")), "only a worker")
 }
+
+func TestLibraryOfALaterRelease(t *testing.T) {
+	for release, isLater := range map[string]bool{"b9ecfdb": false, "fffffff": true} {
+		dir := tree{"go.mod": goMod, "a.go": "package model\n\nimport \"farm\"\n\nvar _ = farm.NewName\n"}.write(t, t.TempDir())
+		files := library(runtimePath)
+		files["internal/run/program/runtimesrc/releases/"+release+".zip"] = ""
+		plainGo(t, dir, "work", "init", ".", files.write(t, t.TempDir()))
+		p, err := Load(t.Context(), dir, Options{})
+		if err == nil {
+			err = p.Check(t.Context())
+		}
+		if err == nil || strings.Contains(err.Error(), "upgrade the command") != isLater {
+			t.Errorf("with the release %s, the error is %v", release, err)
+		}
+	}
+}

@@ -47,6 +47,7 @@ type Package struct {
 	moduleCache string            // replaces GOMODCACHE unless it is empty
 	added       map[string][]byte // files that every go command gets through the overlay
 	fset        *token.FileSet
+	isOutdated  bool // the library is of a later release than this builder
 
 	methodsOnce sync.Once
 	methods     []string // see findMethods

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/program/unsent"
 	"farm/internal/run/program/protocol"
 )
 
@@ -45,6 +46,13 @@ func (c *caller) encodeAndWarn(v reflect.Value) protocol.Result {
 		fmt.Fprintf(os.Stderr, "warning: the JSON of the result lacks the field %s: export it, give it the tag `json:\"-\"`, or call the method with tasks.Method\n", field)
 	}
 	return r
+}
+
+// warnOfUnsent names a field with data that the tag `farm:"-"` keeps out of an argument or a result.
+func warnOfUnsent(what string, v reflect.Value) {
+	if warning := unsent.Warning(what, v); warning != "" {
+		warnOnce("%s", warning)
+	}
 }
 
 // warnOfUnfilled names a field of a variable that JSON cannot set.

@@ -12,7 +12,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"reflect"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -49,6 +51,16 @@ func init() {
 		return
 	}
 	beforeInit = takeSnapshot()
+}
+
+// CheckBuilder ends a program in which this package comes from farm's module instead of package runtimesrc. Its builder was too old
+// to replace that copy, and has registered the user's functions with a second runtime. Only main can run without them.
+func CheckBuilder() {
+	isFromModule := strings.HasSuffix(reflect.TypeFor[connection]().PkgPath(), "/internal/run/program/host")
+	if isFromModule && worker != nil && !setting.Main {
+		fmt.Fprintln(os.Stderr, "the farm command that has built this program is older than the version of farm in its go.mod: upgrade the command")
+		os.Exit(1)
+	}
 }
 
 // Serve answers requests until the worker ends the process. It returns if the function main has to run instead.

@@ -55,6 +55,7 @@ func encodeArguments(args []any) ([][]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
 		}
+		warnOfUnsent("an argument", reflect.ValueOf(arg))
 	}
 	return encoded, nil
 }

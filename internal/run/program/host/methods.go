@@ -178,6 +178,7 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
 		e.Variable = "result"
 	}
+	warnOfUnsent("the result", v)
 	switch {
 	case err != nil:
 		return protocol.Result{Error: clip(withoutCellAdvice(err).Error())}

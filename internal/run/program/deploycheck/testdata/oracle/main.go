@@ -2,12 +2,15 @@
 package main
 
 import (
+	"cmp"
+	"container/list"
 	"fmt"
 	"math"
 	"math/big"
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/internal/program/schema"
@@ -64,7 +67,7 @@ func main() {
 func judge(v version, verdict deploycheck.Verdict) string {
 	loss := ""
 	for a := v.parent; a >= 0 && loss == ""; a = versions[a].parent {
-		loss = lossBetween(versions[a], v)
+		loss = cmp.Or(lossBetween(versions[a], v, false), lossBetween(versions[a], v, true))
 		if loss != "" {
 			loss = "from " + versions[a].name + ": " + loss
 		}
@@ -95,21 +98,26 @@ func must[T any](v T, err error) T {
 }
 
 func (v version) receiver() *value.Receiver {
-	return must(value.NewReceiver(v.typ, v.holds, []string{"time", "sync"}, value.CodecLimits{}))
+	return must(value.NewReceiver(v.typ, v.holds, []string{"time", "sync", "container/list"}, value.CodecLimits{}))
 }
 
 func (v version) describe() *schema.Description {
 	d := &schema.Description{Format: schema.Format}
 	s := schema.Struct{Name: "Account"}
-	v.receiver().Describe(d, &s, func(string) bool { return true })
+	v.receiver().Describe(d, &s, func(string) bool { return false }) // or the list could hold the types of all histories
 	d.Structs = []schema.Struct{s}
 	return d
 }
 
 // lossBetween stores a filled value of one version, and loads it into another one. It returns what gets lost, or "".
-func lossBetween(old, now version) string {
+func lossBetween(old, now version, shares bool) string {
 	from, to := old.receiver(), now.receiver()
-	(&filler{holds: old.holds}).fill(from.Pointer.Elem(), 0)
+	// The check knows the type in the list only through the field Any.
+	anyField, _ := now.typ.FieldByName("Any")
+	(&filler{holds: old.holds, fillsLists: anyField.Type == reflect.TypeFor[shape]()}).fill(from.Pointer.Elem(), 0)
+	if shares {
+		share(from.Pointer.Elem(), old.name+now.name)
+	}
 	for _, u := range must(from.Codec.Encode(from.Roots)) {
 		if !slices.ContainsFunc(to.Roots, func(r value.Root) bool { return r.Name == u.Names[0] }) {
 			continue // the worker leaves such a variable alone
@@ -122,21 +130,23 @@ func lossBetween(old, now version) string {
 	for _, t := range append(slices.Clone(now.holds), now.typ) {
 		findDiscarded(t, discarded, map[reflect.Type]bool{})
 	}
-	want, got := map[string]int{}, map[string]int{}
-	count(from.Pointer.Elem(), "", discarded, want)
-	count(to.Pointer.Elem(), "", nil, got)
-	for leaf, n := range want {
-		if got[leaf] < n {
-			return fmt.Sprintf("%s occurs %d times instead of %d", leaf, got[leaf], n)
+	want, got := newCensus(from.Pointer, discarded), newCensus(to.Pointer, discarded)
+	for leaf, n := range want.leaves {
+		if got.leaves[leaf] < n {
+			return fmt.Sprintf("%s occurs %d times instead of %d", leaf, got.leaves[leaf], n)
 		}
+	}
+	if len(got.addresses) != len(want.addresses) && len(to.TakeWarnings()) == 0 {
+		return fmt.Sprintf("the values have %d addresses instead of %d, without a warning", len(got.addresses), len(want.addresses))
 	}
 	return ""
 }
 
 // filler gives each part a value that no narrower type holds.
 type filler struct {
-	holds []reflect.Type
-	texts int
+	holds      []reflect.Type
+	fillsLists bool
+	texts      int
 }
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -147,6 +157,10 @@ func (f *filler) fill(v reflect.Value, depth int) {
 	case t == timeType:
 		v.Set(reflect.ValueOf(time.Unix(1e9, 0).UTC()))
 	case t.PkgPath() == "sync":
+	case t == reflect.TypeFor[list.List]():
+		f.fillList(v.Addr().Interface().(*list.List), depth)
+	case strings.HasPrefix(t.Name(), "ordered["):
+		f.fillOrdered(v, depth)
 	case v.CanInt() && t.Bits() == 64: // a float64 holds this one
 		v.SetInt(math.MinInt64)
 	case v.CanInt():
@@ -214,34 +228,64 @@ func findDiscarded(t reflect.Type, names map[string]bool, seen map[reflect.Type]
 	}
 }
 
-// count counts the numbers and texts in a value, each with the name of its field.
-func count(v reflect.Value, name string, discarded map[string]bool, leaves map[string]int) {
+// census counts the numbers and texts in a value.
+type census struct {
+	discarded map[string]bool
+	followed  map[pointerField]bool
+	leaves    map[string]int   // each with the name of its field
+	addresses map[uintptr]bool // of the leaves that are not zero; a copy of shared memory adds some
+}
+
+type pointerField struct {
+	name   string
+	target uintptr
+	typ    reflect.Type
+}
+
+func newCensus(v reflect.Value, discarded map[string]bool) *census {
+	c := &census{discarded: discarded, followed: map[pointerField]bool{}, leaves: map[string]int{}, addresses: map[uintptr]bool{}}
+	c.count(v, "")
+	return c
+}
+
+func (c *census) count(v reflect.Value, name string) {
+	leaf := func(text any) {
+		c.leaves[fmt.Sprint(name, "=", text)]++
+		if v.CanAddr() && !v.IsZero() {
+			c.addresses[v.UnsafeAddr()] = true
+		}
+	}
 	switch {
 	case !v.IsValid(), v.Type().PkgPath() == "sync":
 	case v.CanInt():
-		leaves[name+"="+new(big.Rat).SetInt64(v.Int()).String()]++
+		leaf(new(big.Rat).SetInt64(v.Int()))
 	case v.CanUint():
-		leaves[name+"="+new(big.Rat).SetUint64(v.Uint()).String()]++
+		leaf(new(big.Rat).SetUint64(v.Uint()))
 	case v.CanFloat():
-		leaves[name+"="+new(big.Rat).SetFloat64(v.Float()).String()]++
+		leaf(new(big.Rat).SetFloat64(v.Float()))
 	case v.Type() == timeType, v.Kind() == reflect.String, v.Kind() == reflect.Bool:
-		leaves[fmt.Sprint(name, "=", v)]++
+		leaf(v)
 	case v.Kind() == reflect.Struct:
 		for f, x := range v.Fields() {
-			if f.Tag == "" && !discarded[f.Name] {
-				count(x, f.Name, discarded, leaves)
+			if f.Tag == "" && !c.discarded[f.Name] {
+				c.count(x, f.Name)
 			}
 		}
-	case v.Kind() == reflect.Pointer, v.Kind() == reflect.Interface:
-		count(v.Elem(), name, discarded, leaves)
+	case v.Kind() == reflect.Pointer:
+		if p := (pointerField{name, v.Pointer(), v.Type()}); !c.followed[p] {
+			c.followed[p] = true
+			c.count(v.Elem(), name)
+		}
+	case v.Kind() == reflect.Interface:
+		c.count(v.Elem(), name)
 	case v.Kind() == reflect.Map:
 		for key, elem := range v.Seq2() {
-			count(key, name, discarded, leaves)
-			count(elem, name, discarded, leaves)
+			c.count(key, name)
+			c.count(elem, name)
 		}
 	default:
 		for _, elem := range v.Seq2() {
-			count(elem, name, discarded, leaves)
+			c.count(elem, name)
 		}
 	}
 }

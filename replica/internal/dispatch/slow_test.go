@@ -1,0 +1,24 @@
+package dispatch
+
+import (
+	"testing"
+
+	"farm/api"
+	"farm/internal/wire/changes"
+	"farm/internal/work/kinds"
+	"farm/internal/work/slow"
+)
+
+func TestReturnedErrorsCountAsSlow(t *testing.T) {
+	for kind, warns := range map[string]bool{kinds.ReturnedError: true, "panic": false} {
+		var d Dispatcher
+		steps := []*api.SlowStep{{Namespace: "shop", Variable: "Items", Cause: string(changes.Decoded)}}
+		c := &api.Complete{Ending: api.Ending_FAILURE, Outcome: &api.Outcome{Slow: steps, Error: &api.TaskError{Kind: kind}}}
+		for range slow.Repeats {
+			d.warnIfSlow(c)
+		}
+		if (c.Outcome.Notice != "") != warns {
+			t.Errorf("after failures of the kind %s, the notice is %q", kind, c.Outcome.Notice)
+		}
+	}
+}
