@@ -124,8 +124,11 @@ func TestPassedKeys(t *testing.T) {
 					return &Submit{ID: id, Body: []byte("2"), Delay: second, Options: handling("new", next)}
 				}
 				parent := s.end("a", Success, successor("a/1"), successor("a/2"))
-				if got := fmt.Sprint(parent.State, parent.Causes, parent.DuplicateSubtasks()); got != "succeeded [] map[a/2:a/1]" {
+				if got := fmt.Sprint(parent.State, parent.DuplicateSubtasks()); got != "succeeded map[a/2:a/1]" {
 					t.Fatalf("the parent has %s", got)
+				}
+				if isNoted := len(parent.Causes) > 0; isNoted != (own.While == WhilePeriod) {
+					t.Fatalf("the parent has the causes %q", parent.Causes)
 				}
 				s.State = mustLoad(s.settled())
 				if holder := s.UniqueHolder("k"); holder != "a/1" {

@@ -53,7 +53,7 @@ func TestWiderNumberInAList(t *testing.T) {
 	}
 }
 
-// LinkedHead has the same name in both versions of a row.
+// LinkedHead gives an embedded field the same name in both versions of a row.
 type LinkedHead[N any] struct{ Count N }
 
 func TestInnerReferencesFollowTheirFields(t *testing.T) {

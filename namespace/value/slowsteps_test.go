@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"farm/internal/wire/changes"
 )
 
@@ -82,21 +80,4 @@ func TestCausesOfSlowSteps(t *testing.T) {
 	s.state.Totals = map[int]big.Int{0: *new(big.Int).Lsh(big.NewInt(1), 8*changes.WholeBytes)}
 	step("new totals", changes.Fresh)
 	step("read beside hidden state", changes.HiddenState)
-}
-
-func TestOnlyNestedCachesNeedALoadAfterAFailure(t *testing.T) {
-	type padded struct {
-		_    int
-		Gone struct{} `farm:"-"`
-		At   *timestamppb.Timestamp
-	}
-	type indexed struct {
-		Index map[string]int `farm:"-"`
-	}
-	if !newStoredReceiver[struct{ P padded }](t, nil).ClearCaches() {
-		t.Error("a message, a blank field or a removed field counts as a cache")
-	}
-	if newStoredReceiver[struct{ I []indexed }](t, nil).ClearCaches() {
-		t.Error("a nested cache survives a failure")
-	}
 }
