@@ -14,8 +14,8 @@ import (
 type (
 	cents        int
 	packed       string
-	stage        string
-	checkedStage string
+	phase        string
+	checkedPhase string
 	rawJSON      string
 	decimal      struct{ digits, exponent int }
 	closed       struct{ digits int }
@@ -29,14 +29,14 @@ type (
 	}
 )
 
-func (s checkedStage) MarshalText() ([]byte, error) {
+func (s checkedPhase) MarshalText() ([]byte, error) {
 	if s != "open" && s != "paid" {
-		return nil, errors.New("unknown stage")
+		return nil, errors.New("unknown phase")
 	}
 	return []byte(s), nil
 }
 
-func (s stage) MarshalText() ([]byte, error)   { return []byte(s), nil }
+func (s phase) MarshalText() ([]byte, error)   { return []byte(s), nil }
 func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
 func (p packed) MarshalText() ([]byte, error)  { return nil, nil }
 func (c cents) MarshalJSON() ([]byte, error)   { return fmt.Append(nil, int(c)/100), nil }
@@ -79,8 +79,8 @@ func TestJSONNeitherErasesNorMisreadsTypesWithMethods(t *testing.T) {
 		{taxed, `[{"Tax":null}]`, ""},
 		{packed("\xff"), `"\ufffd"`, "type packed"},
 		{packed("a"), `"a"`, ""},
-		{[]stage{"open"}, `["paid","open"]`, ""},
-		{map[checkedStage]checkedStage{"open": "open"}, `{"paid":"paid"}`, ""},
+		{[]phase{"open"}, `["paid","open"]`, ""},
+		{map[checkedPhase]checkedPhase{"open": "open"}, `{"paid":"paid"}`, ""},
 		{rawJSON(`"a"`), `"b"`, "type rawJSON"},
 		{cents(1200), `13`, "type cents"},
 		{struct{ S closed }{closed{1}}, `{"S":{}}`, ""},
