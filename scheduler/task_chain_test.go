@@ -124,8 +124,11 @@ func TestPassedKeys(t *testing.T) {
 					return &Submit{ID: id, Body: []byte("2"), Delay: second, Options: handling("new", next)}
 				}
 				parent := s.end("a", Success, successor("a/1"), successor("a/2"))
-				if got := fmt.Sprint(parent.State, parent.Causes, parent.DuplicateSubtasks()); got != "succeeded [] map[a/2:a/1]" {
+				if got := fmt.Sprint(parent.State, parent.DuplicateSubtasks()); got != "succeeded map[a/2:a/1]" {
 					t.Fatalf("the parent has %s", got)
+				}
+				if isNoted := len(parent.Causes) > 0; isNoted != (own.While == WhilePeriod) {
+					t.Fatalf("the parent has the causes %q", parent.Causes)
 				}
 				s.State = mustLoad(s.settled())
 				if holder := s.UniqueHolder("k"); holder != "a/1" {
@@ -186,6 +189,33 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 		causes := strings.Join(parent.Causes, "\n")
 		if !strings.Contains(causes, c.causeOfDrop) || (causes == "") != (c.causeOfDrop == "") {
 			t.Errorf("%s: the causes are %q, want %q", name, causes, c.causeOfDrop)
+		}
+	}
+}
+
+func TestKeyThatPassesWithinItsPeriodIsNotedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		level  uint64
+		mode   string
+		delay  int64
+		causes int
+	}{
+		"within the period": {level: notedPasses, mode: "hour", causes: 1},
+		"earlier level":     {level: notedPasses - 1, mode: "hour"},
+		"after the period":  {level: notedPasses, mode: "hour", delay: 3600 * second},
+		"no period":         {level: notedPasses, mode: "running"},
+	} {
+		s := newSeries(t, c.level, handling("new", keyModes[c.mode]))
+		first := s.end("a", Success, &Submit{ID: "a/1", Body: []byte("2"), Delay: c.delay, Options: handling("new", keyModes[c.mode])})
+		if len(first.Causes) != c.causes {
+			t.Errorf("%s: the causes are %q, want %d", name, first.Causes, c.causes)
+		}
+		if c.delay > 0 {
+			continue
+		}
+		next := s.end("a/1", Success, &Submit{ID: "a/1/1", Body: []byte("3"), Options: handling("new", keyModes[c.mode])})
+		if len(next.Causes) > 0 {
+			t.Errorf("%s: the second step has the causes %q", name, next.Causes)
 		}
 	}
 }
