@@ -104,7 +104,8 @@ var permitted = map[string]string{
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
 		read_variables search_tasks get_overview list_attempts list_changes list_map_tasks list_deployments list_messages`,
 	// The role work applies to no pattern of namespaces here.
-	"read run admin": "get_deployment list_methods",
+	"read run admin":      "get_deployment",
+	"read call run admin": "list_methods",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
 	"read call run work worker admin": "Parts/Get",
 	"call run work worker admin":      "Parts/Offer Parts/Put",

@@ -83,11 +83,11 @@ func (f deployFolder) checkCallCommand() {
 
 // checkNarrowToken calls with a token that cannot read the deployment.
 func (f deployFolder) checkNarrowToken(addr string) {
-	token := strings.TrimSpace(f.expect("token create --role run --ns cart-eu-9 web", 0).out)
+	token := strings.TrimSpace(f.expect("token create --role call --ns cart-eu-9 web", 0).out)
 	for line, want := range map[string]string{
 		"call cart-eu-9 Add 17":     `["17"]`,
 		"call list-1 Total":         "does not apply",
-		"deployment show cart-eu-*": "does not apply",
+		"deployment show cart-eu-*": "role call",
 	} {
 		cmd := farmProcess(f.Context(), f.TempDir(), strings.Fields(line)...)
 		cmd.Env = append(cmd.Env, "FARM_ADDR="+addr, "FARM_TOKEN="+token)
