@@ -396,6 +396,8 @@ type Call struct {
 	//	*Call_ListAttempts
 	//	*Call_GetWork
 	//	*Call_ListChanges
+	//	*Call_GetActivity
+	//	*Call_CountCalls
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
 	//	*Call_Get
@@ -610,6 +612,24 @@ func (x *Call) GetListChanges() *ListChanges {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListChanges); ok {
 			return x.ListChanges
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetActivity() *GetActivity {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetActivity); ok {
+			return x.GetActivity
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetCountCalls() *CountCalls {
+	if x != nil {
+		if x, ok := x.Op.(*Call_CountCalls); ok {
+			return x.CountCalls
 		}
 	}
 	return nil
@@ -1127,6 +1147,14 @@ type Call_ListChanges struct {
 	ListChanges *ListChanges `protobuf:"bytes,224,opt,name=list_changes,json=listChanges,proto3,oneof"`
 }
 
+type Call_GetActivity struct {
+	GetActivity *GetActivity `protobuf:"bytes,125,opt,name=get_activity,json=getActivity,proto3,oneof"`
+}
+
+type Call_CountCalls struct {
+	CountCalls *CountCalls `protobuf:"bytes,126,opt,name=count_calls,json=countCalls,proto3,oneof"`
+}
+
 type Call_ListMapTasks struct {
 	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
 }
@@ -1355,6 +1383,10 @@ func (*Call_GetWork) isCall_Op() {}
 
 func (*Call_ListChanges) isCall_Op() {}
 
+func (*Call_GetActivity) isCall_Op() {}
+
+func (*Call_CountCalls) isCall_Op() {}
+
 func (*Call_ListMapTasks) isCall_Op() {}
 
 func (*Call_ListMessages) isCall_Op() {}
@@ -1472,6 +1504,8 @@ type Reply struct {
 	//	*Reply_Attempts
 	//	*Reply_Work
 	//	*Reply_Changes
+	//	*Reply_Activity
+	//	*Reply_CallCounts
 	//	*Reply_Messages
 	//	*Reply_Variable
 	//	*Reply_Variables
@@ -1606,6 +1640,24 @@ func (x *Reply) GetChanges() *ChangeList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Changes); ok {
 			return x.Changes
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetActivity() *Activity {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Activity); ok {
+			return x.Activity
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetCallCounts() *CallCounts {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_CallCounts); ok {
+			return x.CallCounts
 		}
 	}
 	return nil
@@ -1839,6 +1891,14 @@ type Reply_Changes struct {
 	Changes *ChangeList `protobuf:"bytes,224,opt,name=changes,proto3,oneof"`
 }
 
+type Reply_Activity struct {
+	Activity *Activity `protobuf:"bytes,125,opt,name=activity,proto3,oneof"`
+}
+
+type Reply_CallCounts struct {
+	CallCounts *CallCounts `protobuf:"bytes,126,opt,name=call_counts,json=callCounts,proto3,oneof"`
+}
+
 type Reply_Messages struct {
 	Messages *MessageList `protobuf:"bytes,2100,opt,name=messages,proto3,oneof"`
 }
@@ -1938,6 +1998,10 @@ func (*Reply_Attempts) isReply_Result() {}
 func (*Reply_Work) isReply_Result() {}
 
 func (*Reply_Changes) isReply_Result() {}
+
+func (*Reply_Activity) isReply_Result() {}
+
+func (*Reply_CallCounts) isReply_Result() {}
 
 func (*Reply_Messages) isReply_Result() {}
 
@@ -4988,6 +5052,7 @@ type DropNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Cancel        bool                   `protobuf:"varint,125,opt,name=cancel,proto3" json:"cancel,omitempty"` // also cancel its timers, and the messages that its methods have sent to it; from feature level 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5034,6 +5099,13 @@ func (x *DropNamespace) GetNamespace() string {
 		return x.Namespace
 	}
 	return ""
+}
+
+func (x *DropNamespace) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
 }
 
 type GetHistory struct {
@@ -6635,27 +6707,29 @@ type Task struct {
 	Whole *Manifest `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
-	LargeResult *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress    *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
-	Parent      string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
-	Imports     []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
-	RerunBy     string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
-	Blocked     bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
-	Queue       string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
-	Key         string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
-	Needs       []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
-	Unique      string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
-	Waiting     string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
-	Alone       bool          `protobuf:"varint,630,opt,name=alone,proto3" json:"alone,omitempty"`    // the unfinished task runs alone, because workers were lost with it
-	After       []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
-	AfterWhen   string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
-	Awaits      []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
-	NotBefore   int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	Deadline    int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	Keep        int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
-	Earlier     []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
-	By          string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
-	Kind        string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
+	LargeResult       *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
+	Progress          *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                                              // last progress of the running attempt
+	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
+	Imports           []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                                               // namespaces that the task uses besides its own
+	Method            string        `protobuf:"bytes,125,opt,name=method,proto3" json:"method,omitempty"`                                                 // such as Account.Deposit; empty unless the task calls a method
+	DeploymentVersion uint64        `protobuf:"varint,126,opt,name=deployment_version,json=deploymentVersion,proto3" json:"deployment_version,omitempty"` // of the current or last attempt of a deployed method; from feature level 8
+	RerunBy           string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"`                                // namespace that caused the newest rerun
+	Blocked           bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`                                              // the task waits for a change of one of its namespaces
+	Queue             string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                   // only for tasks that a worker executes
+	Key               string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
+	Needs             []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
+	Unique            string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
+	Waiting           string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
+	Alone             bool          `protobuf:"varint,630,opt,name=alone,proto3" json:"alone,omitempty"`    // the unfinished task runs alone, because workers were lost with it
+	After             []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
+	AfterWhen         string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
+	Awaits            []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
+	NotBefore         int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	Deadline          int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Keep              int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
+	Earlier           []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
+	By                string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
+	Kind              string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
 	// Only if GetTask.options is set: the options as in a submission, without the work. The fields
 	// not_before and deadline of this message take the place of delay, at and deadline.
 	Options *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
@@ -6949,6 +7023,20 @@ func (x *Task) GetImports() []string {
 		return x.Imports
 	}
 	return nil
+}
+
+func (x *Task) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Task) GetDeploymentVersion() uint64 {
+	if x != nil {
+		return x.DeploymentVersion
+	}
+	return 0
 }
 
 func (x *Task) GetRerunBy() string {
@@ -7996,6 +8084,7 @@ type SearchTasks struct {
 	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // a kind, or FailureGroup.cause with or without details in place of "#"
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
 	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
+	Method  string                 `protobuf:"bytes,125,opt,name=method,proto3" json:"method,omitempty"` // as in Task; from feature level 8
 	// Calendar times between which a finished task ended, or another one was submitted. until is
 	// exclusive. 0: no limit.
 	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
@@ -8070,6 +8159,13 @@ func (x *SearchTasks) GetWaiting() string {
 	return ""
 }
 
+func (x *SearchTasks) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
 func (x *SearchTasks) GetSince() int64 {
 	if x != nil {
 		return x.Since
@@ -8091,6 +8187,341 @@ func (x *SearchTasks) GetCount() bool {
 	return false
 }
 
+// GetActivity asks for the tasks that concern one namespace, which need not exist.
+type GetActivity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	OnlyTimers    bool                   `protobuf:"varint,2,opt,name=only_timers,json=onlyTimers,proto3" json:"only_timers,omitempty"` // leave the other lists empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetActivity) Reset() {
+	*x = GetActivity{}
+	mi := &file_farm_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetActivity) ProtoMessage() {}
+
+func (x *GetActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
+func (*GetActivity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{77}
+}
+
+func (x *GetActivity) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *GetActivity) GetOnlyTimers() bool {
+	if x != nil {
+		return x.OnlyTimers
+	}
+	return false
+}
+
+// Activity has the beginning of each list, without results and output, and only the tasks to which the token applies.
+type Activity struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Deployment        string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"` // pattern; empty if the namespace has no deployment
+	DeploymentVersion uint64                 `protobuf:"varint,2,opt,name=deployment_version,json=deploymentVersion,proto3" json:"deployment_version,omitempty"`
+	Timers            []*Task                `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"` // the next one first
+	TimerCount        uint64                 `protobuf:"varint,4,opt,name=timer_count,json=timerCount,proto3" json:"timer_count,omitempty"`
+	Unfinished        []*Task                `protobuf:"bytes,5,rep,name=unfinished,proto3" json:"unfinished,omitempty"` // its other tasks, and then those that its methods have sent elsewhere
+	Latest            []*Task                `protobuf:"bytes,6,rep,name=latest,proto3" json:"latest,omitempty"`         // finished tasks, the newest first
+	Failed            []*Task                `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`         // messages to it and from its methods, and calls whose error is no answer; the newest first
+	Indexing          bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`    // as in TaskList
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Activity) Reset() {
+	*x = Activity{}
+	mi := &file_farm_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Activity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Activity) ProtoMessage() {}
+
+func (x *Activity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Activity.ProtoReflect.Descriptor instead.
+func (*Activity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *Activity) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *Activity) GetDeploymentVersion() uint64 {
+	if x != nil {
+		return x.DeploymentVersion
+	}
+	return 0
+}
+
+func (x *Activity) GetTimers() []*Task {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Activity) GetTimerCount() uint64 {
+	if x != nil {
+		return x.TimerCount
+	}
+	return 0
+}
+
+func (x *Activity) GetUnfinished() []*Task {
+	if x != nil {
+		return x.Unfinished
+	}
+	return nil
+}
+
+func (x *Activity) GetLatest() []*Task {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *Activity) GetFailed() []*Task {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *Activity) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+// CountCalls asks for the calls of a deployment that have ended in about the last hour.
+type CountCalls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountCalls) Reset() {
+	*x = CountCalls{}
+	mi := &file_farm_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountCalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountCalls) ProtoMessage() {}
+
+func (x *CountCalls) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
+func (*CountCalls) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *CountCalls) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+type CallCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Methods       []*MethodCounts        `protobuf:"bytes,1,rep,name=methods,proto3" json:"methods,omitempty"`  // sorted by name
+	Partial       bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // the node has not counted all calls
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallCounts) Reset() {
+	*x = CallCounts{}
+	mi := &file_farm_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallCounts) ProtoMessage() {}
+
+func (x *CallCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
+func (*CallCounts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *CallCounts) GetMethods() []*MethodCounts {
+	if x != nil {
+		return x.Methods
+	}
+	return nil
+}
+
+func (x *CallCounts) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+type MethodCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	Calls         uint64                 `protobuf:"varint,2,opt,name=calls,proto3" json:"calls,omitempty"`       // that have succeeded or failed
+	Errors        uint64                 `protobuf:"varint,3,opt,name=errors,proto3" json:"errors,omitempty"`     // failed calls whose error is an answer to the caller
+	Failures      uint64                 `protobuf:"varint,4,opt,name=failures,proto3" json:"failures,omitempty"` // the other failed calls
+	Mean          int64                  `protobuf:"varint,5,opt,name=mean,proto3" json:"mean,omitempty"`         // duration of an attempt
+	Longest       int64                  `protobuf:"varint,6,opt,name=longest,proto3" json:"longest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MethodCounts) Reset() {
+	*x = MethodCounts{}
+	mi := &file_farm_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MethodCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MethodCounts) ProtoMessage() {}
+
+func (x *MethodCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
+func (*MethodCounts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *MethodCounts) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *MethodCounts) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetErrors() uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetMean() int64 {
+	if x != nil {
+		return x.Mean
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetLongest() int64 {
+	if x != nil {
+		return x.Longest
+	}
+	return 0
+}
+
 type GetOverview struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -8099,7 +8530,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8111,7 +8542,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8124,7 +8555,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 type Overview struct {
@@ -8146,7 +8577,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8589,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8602,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -8269,7 +8700,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8712,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8725,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -8380,7 +8811,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8392,7 +8823,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8405,7 +8836,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -8460,7 +8891,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8472,7 +8903,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8485,7 +8916,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -8566,7 +8997,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8578,7 +9009,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8591,7 +9022,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -8648,7 +9079,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +9091,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +9104,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -8725,7 +9156,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +9168,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +9181,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -8853,7 +9284,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8865,7 +9296,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8878,7 +9309,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetWork) GetTask() string {
@@ -8900,7 +9331,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8912,7 +9343,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8925,7 +9356,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -8965,7 +9396,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8977,7 +9408,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8990,7 +9421,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9009,7 +9440,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9021,7 +9452,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9034,7 +9465,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -9056,7 +9487,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9499,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9512,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -9123,7 +9554,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9135,7 +9566,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9148,7 +9579,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ItemChange) GetName() string {
@@ -9187,7 +9618,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9199,7 +9630,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9212,7 +9643,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -9262,7 +9693,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9274,7 +9705,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9287,7 +9718,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -9356,7 +9787,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9368,7 +9799,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9381,7 +9812,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -9419,7 +9850,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9431,7 +9862,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9444,7 +9875,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Namespace) GetName() string {
@@ -9549,7 +9980,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9561,7 +9992,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9574,7 +10005,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -9605,7 +10036,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9617,7 +10048,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9630,7 +10061,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -9687,7 +10118,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +10130,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +10143,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -9742,7 +10173,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9754,7 +10185,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9767,7 +10198,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -9796,7 +10227,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9808,7 +10239,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9821,7 +10252,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9863,7 +10294,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9875,7 +10306,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9888,7 +10319,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Declaration) GetName() string {
@@ -9977,7 +10408,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9989,7 +10420,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10002,7 +10433,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Job) GetId() string {
@@ -10390,7 +10821,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10402,7 +10833,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10415,7 +10846,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *JobWorker) GetId() string {
@@ -10473,7 +10904,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10485,7 +10916,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10498,7 +10929,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Straggler) GetJob() string {
@@ -10595,7 +11026,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10607,7 +11038,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10620,7 +11051,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *JobWait) GetCause() string {
@@ -10690,7 +11121,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10702,7 +11133,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +11146,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10735,7 +11166,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10747,7 +11178,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10760,7 +11191,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10807,7 +11238,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10819,7 +11250,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10832,7 +11263,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Status) GetLeader() string {
@@ -10995,7 +11426,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11007,7 +11438,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11020,7 +11451,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -11061,7 +11492,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11073,7 +11504,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11086,7 +11517,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -11118,7 +11549,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11130,7 +11561,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11143,7 +11574,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Problem) GetKind() string {
@@ -11200,7 +11631,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +11643,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +11656,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -11266,7 +11697,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11278,7 +11709,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11291,7 +11722,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -11344,7 +11775,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11356,7 +11787,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11369,7 +11800,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -11603,7 +12034,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11615,7 +12046,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11628,7 +12059,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -11680,7 +12111,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11692,7 +12123,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11705,7 +12136,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11758,7 +12189,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11770,7 +12201,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11783,7 +12214,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 type FenceRequest struct {
@@ -11795,7 +12226,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11807,7 +12238,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11820,7 +12251,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11839,7 +12270,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11851,7 +12282,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11864,7 +12295,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11882,7 +12313,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11894,7 +12325,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11907,7 +12338,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 type TidyReply struct {
@@ -11918,7 +12349,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11930,7 +12361,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11943,7 +12374,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -11958,7 +12389,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11970,7 +12401,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11983,7 +12414,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -12028,7 +12459,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12040,7 +12471,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12053,7 +12484,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12189,7 +12620,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12201,7 +12632,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12214,7 +12645,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SetAside) GetWork() string {
@@ -12263,7 +12694,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12275,7 +12706,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12288,7 +12719,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -12327,7 +12758,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12339,7 +12770,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12352,7 +12783,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -12439,7 +12870,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12451,7 +12882,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12464,7 +12895,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Output) GetTask() string {
@@ -12515,7 +12946,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12527,7 +12958,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12540,7 +12971,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Progress) GetTask() string {
@@ -12601,7 +13032,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12613,7 +13044,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12626,7 +13057,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12742,7 +13173,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12754,7 +13185,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12767,7 +13198,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12855,7 +13286,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12867,7 +13298,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12880,7 +13311,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12936,7 +13367,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12948,7 +13379,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12961,7 +13392,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -12987,7 +13418,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12999,7 +13430,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13012,7 +13443,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -13052,7 +13483,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13064,7 +13495,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13077,7 +13508,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13204,7 +13635,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13216,7 +13647,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13229,7 +13660,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -13264,7 +13695,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13276,7 +13707,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13289,7 +13720,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -13314,7 +13745,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13326,7 +13757,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13339,7 +13770,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 type Location struct {
@@ -13355,7 +13786,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13367,7 +13798,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13380,7 +13811,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Location) GetCluster() string {
@@ -13428,7 +13859,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13440,7 +13871,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13453,7 +13884,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Piece) GetData() []byte {
@@ -13477,7 +13908,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13489,7 +13920,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13502,7 +13933,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -13560,7 +13991,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13572,7 +14003,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13585,7 +14016,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Complete) GetTask() string {
@@ -13750,7 +14181,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +14193,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +14206,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13832,7 +14263,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13844,7 +14275,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13857,7 +14288,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Item) GetKey() string {
@@ -13899,7 +14330,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +14342,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +14355,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -13958,7 +14389,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13970,7 +14401,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13983,7 +14414,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -14032,7 +14463,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14044,7 +14475,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14057,7 +14488,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Executable) GetArch() string {
@@ -14085,7 +14516,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14097,7 +14528,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14110,7 +14541,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -14145,7 +14576,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14157,7 +14588,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14170,7 +14601,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14206,7 +14637,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14218,7 +14649,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14231,7 +14662,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -14272,7 +14703,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14284,7 +14715,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14297,7 +14728,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -14325,7 +14756,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14337,7 +14768,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14350,7 +14781,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -14386,7 +14817,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14398,7 +14829,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14411,7 +14842,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -14452,7 +14883,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14464,7 +14895,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14477,7 +14908,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -14508,7 +14939,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14520,7 +14951,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14533,7 +14964,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -14711,7 +15142,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14723,7 +15154,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14736,7 +15167,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14821,7 +15252,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14833,7 +15264,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14846,7 +15277,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Assign) GetTask() string {
@@ -15165,7 +15596,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15177,7 +15608,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15190,7 +15621,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Dependency) GetTask() string {
@@ -15249,7 +15680,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15692,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15705,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -15314,7 +15745,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15326,7 +15757,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15339,7 +15770,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Shared) GetOwn() string {
@@ -15388,7 +15819,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15400,7 +15831,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15413,7 +15844,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -15442,7 +15873,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15454,7 +15885,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15467,7 +15898,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -15503,7 +15934,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15515,7 +15946,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15528,7 +15959,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -15565,7 +15996,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15577,7 +16008,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15590,7 +16021,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -15637,7 +16068,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15649,7 +16080,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15662,7 +16093,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Commit) GetId() string {
@@ -15705,7 +16136,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15717,7 +16148,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15730,7 +16161,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15781,7 +16212,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15793,7 +16224,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15806,7 +16237,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15848,7 +16279,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15860,7 +16291,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15873,7 +16304,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15901,7 +16332,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15913,7 +16344,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15926,7 +16357,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15959,7 +16390,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15971,7 +16402,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15984,7 +16415,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -16043,7 +16474,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16055,7 +16486,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16068,7 +16499,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -16122,7 +16553,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16134,7 +16565,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16147,7 +16578,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 type RemoveRequest struct {
@@ -16159,7 +16590,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16171,7 +16602,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16184,7 +16615,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -16205,7 +16636,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16217,7 +16648,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16230,7 +16661,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -16262,7 +16693,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16274,7 +16705,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16287,7 +16718,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 type TrustReply struct {
@@ -16299,7 +16730,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16311,7 +16742,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16324,7 +16755,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -16348,7 +16779,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16360,7 +16791,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16373,7 +16804,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Security) GetMode() string {
@@ -16426,7 +16857,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16438,7 +16869,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16451,7 +16882,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Token) GetId() string {
@@ -16557,7 +16988,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16569,7 +17000,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16582,7 +17013,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -16616,7 +17047,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16628,7 +17059,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16641,7 +17072,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -16660,7 +17091,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16672,7 +17103,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16685,7 +17116,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16704,7 +17135,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16716,7 +17147,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16729,7 +17160,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16751,7 +17182,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16763,7 +17194,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16776,7 +17207,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16803,7 +17234,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16815,7 +17246,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16828,7 +17259,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16848,7 +17279,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16860,7 +17291,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16873,7 +17304,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16892,7 +17323,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16904,7 +17335,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16917,7 +17348,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16941,7 +17372,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16953,7 +17384,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16966,7 +17397,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -17021,7 +17452,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17033,7 +17464,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17046,7 +17477,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -17065,7 +17496,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17077,7 +17508,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17090,7 +17521,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -17103,7 +17534,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17115,7 +17546,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17128,7 +17559,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -17150,7 +17581,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17162,7 +17593,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17175,7 +17606,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Enroll) GetNode() string {
@@ -17208,7 +17639,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17220,7 +17651,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17233,7 +17664,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -17246,7 +17677,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17258,7 +17689,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17271,7 +17702,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17290,7 +17721,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xdf\x1b\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xd2\x1c\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -17308,7 +17739,10 @@ const file_farm_proto_rawDesc = "" +
 	"\fget_overview\x18\xdd\x01 \x01(\v2\x14.farm.v1.GetOverviewH\x00R\vgetOverview\x12=\n" +
 	"\rlist_attempts\x18\xde\x01 \x01(\v2\x15.farm.v1.ListAttemptsH\x00R\flistAttempts\x12.\n" +
 	"\bget_work\x18\xdf\x01 \x01(\v2\x10.farm.v1.GetWorkH\x00R\agetWork\x12:\n" +
-	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x12>\n" +
+	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x129\n" +
+	"\fget_activity\x18} \x01(\v2\x14.farm.v1.GetActivityH\x00R\vgetActivity\x126\n" +
+	"\vcount_calls\x18~ \x01(\v2\x13.farm.v1.CountCallsH\x00R\n" +
+	"countCalls\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
 	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
@@ -17371,7 +17805,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\xaf\v\n" +
+	"\x02op\"\x98\f\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -17382,7 +17816,10 @@ const file_farm_proto_rawDesc = "" +
 	"\boverview\x18\xdd\x01 \x01(\v2\x11.farm.v1.OverviewH\x00R\boverview\x124\n" +
 	"\battempts\x18\xde\x01 \x01(\v2\x15.farm.v1.AttemptSpansH\x00R\battempts\x12(\n" +
 	"\x04work\x18\xdf\x01 \x01(\v2\x11.farm.v1.TaskWorkH\x00R\x04work\x120\n" +
-	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x123\n" +
+	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x12/\n" +
+	"\bactivity\x18} \x01(\v2\x11.farm.v1.ActivityH\x00R\bactivity\x126\n" +
+	"\vcall_counts\x18~ \x01(\v2\x13.farm.v1.CallCountsH\x00R\n" +
+	"callCounts\x123\n" +
 	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
@@ -17677,10 +18114,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"8\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05items\x18\x02 \x01(\bR\x05items\"=\n" +
+	"\x05items\x18\x02 \x01(\bR\x05items\"U\n" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"*\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"w\n" +
@@ -17811,7 +18249,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf8\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xbf\x11\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17850,7 +18288,9 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x9f\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12-\n" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
 	"\x06parent\x18( \x01(\tR\x06parent\x12\x19\n" +
-	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x1a\n" +
+	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x16\n" +
+	"\x06method\x18} \x01(\tR\x06method\x12-\n" +
+	"\x12deployment_version\x18~ \x01(\x04R\x11deploymentVersion\x12\x1a\n" +
 	"\brerun_by\x18\x85\x02 \x01(\tR\arerunBy\x12\x19\n" +
 	"\ablocked\x18\x86\x02 \x01(\bR\ablocked\x12\x14\n" +
 	"\x05queue\x18n \x01(\tR\x05queue\x12\x10\n" +
@@ -17970,16 +18410,49 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"InputRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\"\xd3\x01\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xeb\x01\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
-	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x14\n" +
+	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x16\n" +
+	"\x06method\x18} \x01(\tR\x06method\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
-	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
+	"\x05count\x18\b \x01(\bR\x05count\"L\n" +
+	"\vGetActivity\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
+	"\vonly_timers\x18\x02 \x01(\bR\n" +
+	"onlyTimers\"\xba\x02\n" +
+	"\bActivity\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12-\n" +
+	"\x12deployment_version\x18\x02 \x01(\x04R\x11deploymentVersion\x12%\n" +
+	"\x06timers\x18\x03 \x03(\v2\r.farm.v1.TaskR\x06timers\x12\x1f\n" +
+	"\vtimer_count\x18\x04 \x01(\x04R\n" +
+	"timerCount\x12-\n" +
+	"\n" +
+	"unfinished\x18\x05 \x03(\v2\r.farm.v1.TaskR\n" +
+	"unfinished\x12%\n" +
+	"\x06latest\x18\x06 \x03(\v2\r.farm.v1.TaskR\x06latest\x12%\n" +
+	"\x06failed\x18\a \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1a\n" +
+	"\bindexing\x18\b \x01(\bR\bindexing\"&\n" +
+	"\n" +
+	"CountCalls\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\"W\n" +
+	"\n" +
+	"CallCounts\x12/\n" +
+	"\amethods\x18\x01 \x03(\v2\x15.farm.v1.MethodCountsR\amethods\x12\x18\n" +
+	"\apartial\x18\x02 \x01(\bR\apartial\"\x9e\x01\n" +
+	"\fMethodCounts\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x14\n" +
+	"\x05calls\x18\x02 \x01(\x04R\x05calls\x12\x16\n" +
+	"\x06errors\x18\x03 \x01(\x04R\x06errors\x12\x1a\n" +
+	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
+	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
+	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
 	"\vGetOverview\"\xf9\x03\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
@@ -18871,7 +19344,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 201)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 206)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18954,130 +19427,135 @@ var file_farm_proto_goTypes = []any{
 	(*TaskList)(nil),          // 78: farm.v1.TaskList
 	(*InputRange)(nil),        // 79: farm.v1.InputRange
 	(*SearchTasks)(nil),       // 80: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 81: farm.v1.GetOverview
-	(*Overview)(nil),          // 82: farm.v1.Overview
-	(*QueueActivity)(nil),     // 83: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 84: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 85: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 86: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 87: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 88: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 89: farm.v1.GetWork
-	(*TaskWork)(nil),          // 90: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 91: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 92: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 93: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 94: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 95: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 96: farm.v1.Variable
-	(*NamespaceList)(nil),     // 97: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 98: farm.v1.Namespace
-	(*History)(nil),           // 99: farm.v1.History
-	(*Version)(nil),           // 100: farm.v1.Version
-	(*ListMessages)(nil),      // 101: farm.v1.ListMessages
-	(*MessageList)(nil),       // 102: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 103: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 104: farm.v1.Declaration
-	(*Job)(nil),               // 105: farm.v1.Job
-	(*JobWorker)(nil),         // 106: farm.v1.JobWorker
-	(*Straggler)(nil),         // 107: farm.v1.Straggler
-	(*JobWait)(nil),           // 108: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 109: farm.v1.RemoveJob
-	(*JobList)(nil),           // 110: farm.v1.JobList
-	(*Status)(nil),            // 111: farm.v1.Status
-	(*Retention)(nil),         // 112: farm.v1.Retention
-	(*QueueRetention)(nil),    // 113: farm.v1.QueueRetention
-	(*Problem)(nil),           // 114: farm.v1.Problem
-	(*LimitUsage)(nil),        // 115: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 116: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 117: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 118: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 119: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 120: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 121: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 122: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 123: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 124: farm.v1.TidyReply
-	(*Mark)(nil),              // 125: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 126: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 127: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 128: farm.v1.WatchRequest
-	(*Event)(nil),             // 129: farm.v1.Event
-	(*Output)(nil),            // 130: farm.v1.Output
-	(*Progress)(nil),          // 131: farm.v1.Progress
-	(*FromWorker)(nil),        // 132: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 133: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 134: farm.v1.CheckpointReply
-	(*Use)(nil),               // 135: farm.v1.Use
-	(*Slots)(nil),             // 136: farm.v1.Slots
-	(*Hello)(nil),             // 137: farm.v1.Hello
-	(*Resources)(nil),         // 138: farm.v1.Resources
-	(*Usage)(nil),             // 139: farm.v1.Usage
-	(*LocateRequest)(nil),     // 140: farm.v1.LocateRequest
-	(*Location)(nil),          // 141: farm.v1.Location
-	(*Piece)(nil),             // 142: farm.v1.Piece
-	(*AttemptRef)(nil),        // 143: farm.v1.AttemptRef
-	(*Complete)(nil),          // 144: farm.v1.Complete
-	(*Condition)(nil),         // 145: farm.v1.Condition
-	(*Item)(nil),              // 146: farm.v1.Item
-	(*Manifest)(nil),          // 147: farm.v1.Manifest
-	(*Attachments)(nil),       // 148: farm.v1.Attachments
-	(*Executable)(nil),        // 149: farm.v1.Executable
-	(*OfferParts)(nil),        // 150: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 151: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 152: farm.v1.PutParts
-	(*PartsKept)(nil),         // 153: farm.v1.PartsKept
-	(*GetParts)(nil),          // 154: farm.v1.GetParts
-	(*PartsFound)(nil),        // 155: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 156: farm.v1.ToWorker
-	(*Instruction)(nil),       // 157: farm.v1.Instruction
-	(*Welcome)(nil),           // 158: farm.v1.Welcome
-	(*Assign)(nil),            // 159: farm.v1.Assign
-	(*Dependency)(nil),        // 160: farm.v1.Dependency
-	(*Load)(nil),              // 161: farm.v1.Load
-	(*Shared)(nil),            // 162: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 163: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 164: farm.v1.Stamp
-	(*Access)(nil),            // 165: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 166: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 167: farm.v1.Commit
-	(*ReadVariables)(nil),     // 168: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 169: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 170: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 171: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 172: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 173: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 174: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 175: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 176: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 177: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 178: farm.v1.TrustReply
-	(*Security)(nil),          // 179: farm.v1.Security
-	(*Token)(nil),             // 180: farm.v1.Token
-	(*CreateToken)(nil),       // 181: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 182: farm.v1.ListTokens
-	(*TokenList)(nil),         // 183: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 184: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 185: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 186: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 187: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 188: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 189: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 190: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 191: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 192: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 193: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 194: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 195: farm.v1.BackupData
-	nil,                       // 196: farm.v1.Work.ArgsEntry
-	nil,                       // 197: farm.v1.Work.FilesEntry
-	nil,                       // 198: farm.v1.Submit.ResourcesEntry
-	nil,                       // 199: farm.v1.JobSpec.FilesEntry
-	nil,                       // 200: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 201: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 202: farm.v1.Overview.TasksEntry
-	nil,                       // 203: farm.v1.TaskWork.FilesEntry
-	nil,                       // 204: farm.v1.Resources.CountedEntry
+	(*GetActivity)(nil),       // 81: farm.v1.GetActivity
+	(*Activity)(nil),          // 82: farm.v1.Activity
+	(*CountCalls)(nil),        // 83: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 84: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 85: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 86: farm.v1.GetOverview
+	(*Overview)(nil),          // 87: farm.v1.Overview
+	(*QueueActivity)(nil),     // 88: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 89: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 90: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 91: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 92: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 93: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 94: farm.v1.GetWork
+	(*TaskWork)(nil),          // 95: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 96: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 97: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 98: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 99: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 100: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 101: farm.v1.Variable
+	(*NamespaceList)(nil),     // 102: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 103: farm.v1.Namespace
+	(*History)(nil),           // 104: farm.v1.History
+	(*Version)(nil),           // 105: farm.v1.Version
+	(*ListMessages)(nil),      // 106: farm.v1.ListMessages
+	(*MessageList)(nil),       // 107: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 108: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 109: farm.v1.Declaration
+	(*Job)(nil),               // 110: farm.v1.Job
+	(*JobWorker)(nil),         // 111: farm.v1.JobWorker
+	(*Straggler)(nil),         // 112: farm.v1.Straggler
+	(*JobWait)(nil),           // 113: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 114: farm.v1.RemoveJob
+	(*JobList)(nil),           // 115: farm.v1.JobList
+	(*Status)(nil),            // 116: farm.v1.Status
+	(*Retention)(nil),         // 117: farm.v1.Retention
+	(*QueueRetention)(nil),    // 118: farm.v1.QueueRetention
+	(*Problem)(nil),           // 119: farm.v1.Problem
+	(*LimitUsage)(nil),        // 120: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 121: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 122: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 123: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 124: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 125: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 126: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 127: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 128: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 129: farm.v1.TidyReply
+	(*Mark)(nil),              // 130: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 131: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 132: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 133: farm.v1.WatchRequest
+	(*Event)(nil),             // 134: farm.v1.Event
+	(*Output)(nil),            // 135: farm.v1.Output
+	(*Progress)(nil),          // 136: farm.v1.Progress
+	(*FromWorker)(nil),        // 137: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 138: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 139: farm.v1.CheckpointReply
+	(*Use)(nil),               // 140: farm.v1.Use
+	(*Slots)(nil),             // 141: farm.v1.Slots
+	(*Hello)(nil),             // 142: farm.v1.Hello
+	(*Resources)(nil),         // 143: farm.v1.Resources
+	(*Usage)(nil),             // 144: farm.v1.Usage
+	(*LocateRequest)(nil),     // 145: farm.v1.LocateRequest
+	(*Location)(nil),          // 146: farm.v1.Location
+	(*Piece)(nil),             // 147: farm.v1.Piece
+	(*AttemptRef)(nil),        // 148: farm.v1.AttemptRef
+	(*Complete)(nil),          // 149: farm.v1.Complete
+	(*Condition)(nil),         // 150: farm.v1.Condition
+	(*Item)(nil),              // 151: farm.v1.Item
+	(*Manifest)(nil),          // 152: farm.v1.Manifest
+	(*Attachments)(nil),       // 153: farm.v1.Attachments
+	(*Executable)(nil),        // 154: farm.v1.Executable
+	(*OfferParts)(nil),        // 155: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 156: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 157: farm.v1.PutParts
+	(*PartsKept)(nil),         // 158: farm.v1.PartsKept
+	(*GetParts)(nil),          // 159: farm.v1.GetParts
+	(*PartsFound)(nil),        // 160: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 161: farm.v1.ToWorker
+	(*Instruction)(nil),       // 162: farm.v1.Instruction
+	(*Welcome)(nil),           // 163: farm.v1.Welcome
+	(*Assign)(nil),            // 164: farm.v1.Assign
+	(*Dependency)(nil),        // 165: farm.v1.Dependency
+	(*Load)(nil),              // 166: farm.v1.Load
+	(*Shared)(nil),            // 167: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 168: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 169: farm.v1.Stamp
+	(*Access)(nil),            // 170: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 171: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 172: farm.v1.Commit
+	(*ReadVariables)(nil),     // 173: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 174: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 175: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 176: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 177: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 178: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 179: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 180: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 181: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 182: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 183: farm.v1.TrustReply
+	(*Security)(nil),          // 184: farm.v1.Security
+	(*Token)(nil),             // 185: farm.v1.Token
+	(*CreateToken)(nil),       // 186: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 187: farm.v1.ListTokens
+	(*TokenList)(nil),         // 188: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 189: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 190: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 191: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 192: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 193: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 194: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 195: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 196: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 197: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 198: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 199: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 200: farm.v1.BackupData
+	nil,                       // 201: farm.v1.Work.ArgsEntry
+	nil,                       // 202: farm.v1.Work.FilesEntry
+	nil,                       // 203: farm.v1.Submit.ResourcesEntry
+	nil,                       // 204: farm.v1.JobSpec.FilesEntry
+	nil,                       // 205: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 206: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 207: farm.v1.Overview.TasksEntry
+	nil,                       // 208: farm.v1.TaskWork.FilesEntry
+	nil,                       // 209: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -19088,316 +19566,325 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	40,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
 	80,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	81,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	86,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	89,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	91,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	95,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	101, // 13: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	41,  // 14: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	42,  // 15: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	43,  // 16: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	44,  // 17: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	45,  // 18: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	46,  // 19: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	47,  // 20: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	48,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	49,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	50,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	168, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	167, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	51,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	54,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	58,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	59,  // 29: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	61,  // 30: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	60,  // 31: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	109, // 32: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	65,  // 33: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	66,  // 34: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	62,  // 35: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	63,  // 36: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	67,  // 37: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	31,  // 38: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	32,  // 39: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 40: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 41: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 42: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 43: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 44: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 45: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	26,  // 46: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	27,  // 47: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 48: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	29,  // 49: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	68,  // 50: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	69,  // 51: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 52: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	181, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	182, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	184, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	186, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	185, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	187, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	190, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	191, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	192, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	193, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	116, // 63: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 64: farm.v1.Reply.error:type_name -> farm.v1.Error
-	70,  // 65: farm.v1.Reply.task:type_name -> farm.v1.Task
-	78,  // 66: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	82,  // 67: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	87,  // 68: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	90,  // 69: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	92,  // 70: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	102, // 71: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	96,  // 72: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	169, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	97,  // 74: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	98,  // 75: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	99,  // 76: farm.v1.Reply.history:type_name -> farm.v1.History
-	52,  // 77: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	105, // 78: farm.v1.Reply.job:type_name -> farm.v1.Job
-	110, // 79: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	76,  // 80: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	65,  // 81: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	111, // 82: farm.v1.Reply.status:type_name -> farm.v1.Status
-	34,  // 83: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 84: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 85: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 86: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	25,  // 87: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	126, // 88: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 89: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	179, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
-	183, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	188, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 93: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 94: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	196, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	42,  // 96: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	197, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	79,  // 98: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 99: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 100: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 101: farm.v1.Submit.work:type_name -> farm.v1.Work
-	30,  // 102: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	198, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	148, // 104: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 105: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 106: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 107: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 108: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 109: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 110: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 111: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	24,  // 112: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 113: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	33,  // 114: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	33,  // 115: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	35,  // 116: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	33,  // 117: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	33,  // 118: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	36,  // 119: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	147, // 120: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	146, // 121: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	53,  // 122: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	55,  // 123: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	199, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	148, // 125: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	200, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	56,  // 127: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	57,  // 128: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	57,  // 129: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	72,  // 130: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	75,  // 131: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	75,  // 132: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	147, // 133: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	147, // 134: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	131, // 135: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	71,  // 136: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 137: farm.v1.Task.options:type_name -> farm.v1.Submit
-	147, // 138: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	201, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 140: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 141: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	74,  // 142: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	72,  // 143: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	139, // 144: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	72,  // 145: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	75,  // 146: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	75,  // 147: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	147, // 148: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 149: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	74,  // 150: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	72,  // 151: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	77,  // 152: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	72,  // 153: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	70,  // 154: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	79,  // 155: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	40,  // 156: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	85,  // 160: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	84,  // 161: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	107, // 162: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	88,  // 163: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	139, // 164: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 165: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	203, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	148, // 167: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	93,  // 168: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	94,  // 169: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	147, // 170: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	98,  // 171: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	103, // 172: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	104, // 173: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	146, // 174: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	100, // 175: farm.v1.History.versions:type_name -> farm.v1.Version
-	70,  // 176: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	55,  // 177: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	64,  // 178: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	108, // 179: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	107, // 180: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	106, // 181: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	105, // 182: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	117, // 183: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	126, // 184: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	35,  // 185: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	179, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
-	114, // 187: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	112, // 188: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	113, // 189: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	125, // 190: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	171, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	115, // 192: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	118, // 193: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	138, // 194: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	138, // 195: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	127, // 196: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	130, // 197: farm.v1.Event.output:type_name -> farm.v1.Output
-	131, // 198: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	70,  // 199: farm.v1.Event.task:type_name -> farm.v1.Task
-	137, // 200: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	144, // 201: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	143, // 202: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	143, // 203: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	130, // 204: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	131, // 205: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	136, // 206: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	133, // 207: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	135, // 208: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 209: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 210: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	147, // 211: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	143, // 212: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	143, // 213: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	138, // 214: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	204, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 216: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	146, // 217: farm.v1.Complete.put:type_name -> farm.v1.Item
-	73,  // 218: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 219: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	165, // 220: farm.v1.Complete.access:type_name -> farm.v1.Access
-	145, // 221: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	147, // 222: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	139, // 223: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	147, // 224: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	147, // 225: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	149, // 226: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	147, // 227: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	147, // 228: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	147, // 229: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	147, // 230: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	147, // 231: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 232: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 233: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 234: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	157, // 235: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	158, // 236: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	159, // 237: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	143, // 238: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	143, // 239: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	143, // 240: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	143, // 241: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	134, // 242: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	158, // 243: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 244: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	161, // 245: farm.v1.Assign.load:type_name -> farm.v1.Load
-	162, // 246: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	147, // 247: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	160, // 248: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	138, // 249: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	148, // 250: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	147, // 251: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	146, // 252: farm.v1.Load.items:type_name -> farm.v1.Item
-	163, // 253: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	143, // 254: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	164, // 255: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	146, // 256: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	164, // 257: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	166, // 258: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 259: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	146, // 260: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	165, // 261: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 262: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	164, // 263: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	164, // 264: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	170, // 265: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 266: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 267: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	171, // 268: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	171, // 269: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 270: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	180, // 271: farm.v1.Security.token:type_name -> farm.v1.Token
-	180, // 272: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	180, // 273: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	189, // 274: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 275: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 276: farm.v1.Farm.One:input_type -> farm.v1.Call
-	128, // 277: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	194, // 278: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	132, // 279: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	140, // 280: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	142, // 281: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	150, // 282: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	152, // 283: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	154, // 284: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	119, // 285: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	154, // 286: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	121, // 287: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	123, // 288: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	172, // 289: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	173, // 290: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	175, // 291: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	174, // 292: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	177, // 293: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 294: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 295: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	129, // 296: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	195, // 297: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	156, // 298: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	141, // 299: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	142, // 300: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	151, // 301: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	153, // 302: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	155, // 303: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	120, // 304: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	155, // 305: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	122, // 306: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	124, // 307: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	117, // 308: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	176, // 309: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	176, // 310: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	176, // 311: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	178, // 312: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	294, // [294:313] is the sub-list for method output_type
-	275, // [275:294] is the sub-list for method input_type
-	275, // [275:275] is the sub-list for extension type_name
-	275, // [275:275] is the sub-list for extension extendee
-	0,   // [0:275] is the sub-list for field type_name
+	86,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	91,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	94,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	96,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	81,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	83,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	100, // 14: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	106, // 15: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	41,  // 16: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	42,  // 17: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	43,  // 18: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	44,  // 19: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	45,  // 20: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	46,  // 21: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	47,  // 22: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	48,  // 23: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	49,  // 24: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	50,  // 25: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	173, // 26: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	172, // 27: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	51,  // 28: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	54,  // 29: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	58,  // 30: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	59,  // 31: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	61,  // 32: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	60,  // 33: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	114, // 34: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	65,  // 35: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	66,  // 36: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	62,  // 37: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	63,  // 38: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	67,  // 39: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	31,  // 40: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	32,  // 41: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	13,  // 42: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	14,  // 43: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	20,  // 44: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	21,  // 45: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	22,  // 46: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	23,  // 47: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	26,  // 48: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	27,  // 49: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	28,  // 50: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	29,  // 51: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	68,  // 52: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	69,  // 53: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 54: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	186, // 55: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	187, // 56: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	189, // 57: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	191, // 58: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	190, // 59: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	192, // 60: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	195, // 61: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	196, // 62: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	197, // 63: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	198, // 64: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	121, // 65: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 66: farm.v1.Reply.error:type_name -> farm.v1.Error
+	70,  // 67: farm.v1.Reply.task:type_name -> farm.v1.Task
+	78,  // 68: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	87,  // 69: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	92,  // 70: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	95,  // 71: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	97,  // 72: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	82,  // 73: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	84,  // 74: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	107, // 75: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	101, // 76: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	174, // 77: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	102, // 78: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	103, // 79: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	104, // 80: farm.v1.Reply.history:type_name -> farm.v1.History
+	52,  // 81: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	110, // 82: farm.v1.Reply.job:type_name -> farm.v1.Job
+	115, // 83: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	76,  // 84: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	65,  // 85: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	116, // 86: farm.v1.Reply.status:type_name -> farm.v1.Status
+	34,  // 87: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 88: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 89: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 90: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	25,  // 91: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	131, // 92: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 93: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	184, // 94: farm.v1.Reply.security:type_name -> farm.v1.Security
+	188, // 95: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	193, // 96: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 97: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 98: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	201, // 99: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	42,  // 100: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	202, // 101: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	79,  // 102: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 103: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 104: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 105: farm.v1.Submit.work:type_name -> farm.v1.Work
+	30,  // 106: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	203, // 107: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	153, // 108: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 109: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 110: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 111: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 112: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 113: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 114: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 115: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	24,  // 116: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 117: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	33,  // 118: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	33,  // 119: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	35,  // 120: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	33,  // 121: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	33,  // 122: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	36,  // 123: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	152, // 124: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	151, // 125: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	53,  // 126: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	55,  // 127: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	204, // 128: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	153, // 129: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	205, // 130: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	56,  // 131: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	57,  // 132: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	57,  // 133: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	72,  // 134: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	75,  // 135: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	75,  // 136: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	152, // 137: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	152, // 138: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	136, // 139: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	71,  // 140: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 141: farm.v1.Task.options:type_name -> farm.v1.Submit
+	152, // 142: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	206, // 143: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 144: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 145: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	74,  // 146: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	72,  // 147: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	144, // 148: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	72,  // 149: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	75,  // 150: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	75,  // 151: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	152, // 152: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 153: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	74,  // 154: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	72,  // 155: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	77,  // 156: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	72,  // 157: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	70,  // 158: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	79,  // 159: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	40,  // 160: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	70,  // 161: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	70,  // 162: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	70,  // 163: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	70,  // 164: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	85,  // 165: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	207, // 166: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	88,  // 167: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	89,  // 168: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	90,  // 169: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	89,  // 170: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	112, // 171: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	93,  // 172: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	144, // 173: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 174: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	208, // 175: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	153, // 176: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	98,  // 177: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	99,  // 178: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	152, // 179: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	103, // 180: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	108, // 181: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	109, // 182: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	151, // 183: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	105, // 184: farm.v1.History.versions:type_name -> farm.v1.Version
+	70,  // 185: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	55,  // 186: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	64,  // 187: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	113, // 188: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	112, // 189: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	111, // 190: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	110, // 191: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	122, // 192: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	131, // 193: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	35,  // 194: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	184, // 195: farm.v1.Status.security:type_name -> farm.v1.Security
+	119, // 196: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	117, // 197: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	118, // 198: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	130, // 199: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	176, // 200: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	120, // 201: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	123, // 202: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	143, // 203: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	143, // 204: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	132, // 205: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	135, // 206: farm.v1.Event.output:type_name -> farm.v1.Output
+	136, // 207: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	70,  // 208: farm.v1.Event.task:type_name -> farm.v1.Task
+	142, // 209: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	149, // 210: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	148, // 211: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	148, // 212: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	135, // 213: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	136, // 214: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	141, // 215: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	138, // 216: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	140, // 217: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	152, // 218: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 219: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	152, // 220: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	148, // 221: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	148, // 222: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	143, // 223: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	209, // 224: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 225: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	151, // 226: farm.v1.Complete.put:type_name -> farm.v1.Item
+	73,  // 227: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 228: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	170, // 229: farm.v1.Complete.access:type_name -> farm.v1.Access
+	150, // 230: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	152, // 231: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	144, // 232: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	152, // 233: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	152, // 234: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	154, // 235: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	152, // 236: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	152, // 237: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	152, // 238: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	152, // 239: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	152, // 240: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 241: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 242: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 243: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	162, // 244: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	163, // 245: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	164, // 246: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	148, // 247: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	148, // 248: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	148, // 249: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	148, // 250: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	139, // 251: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	163, // 252: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	55,  // 253: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	166, // 254: farm.v1.Assign.load:type_name -> farm.v1.Load
+	167, // 255: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	152, // 256: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	165, // 257: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	143, // 258: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	153, // 259: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	152, // 260: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	151, // 261: farm.v1.Load.items:type_name -> farm.v1.Item
+	168, // 262: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	148, // 263: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	169, // 264: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	151, // 265: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	169, // 266: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	171, // 267: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	42,  // 268: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	151, // 269: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	170, // 270: farm.v1.Commit.access:type_name -> farm.v1.Access
+	41,  // 271: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	169, // 272: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	169, // 273: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	175, // 274: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	101, // 275: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 276: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	176, // 277: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	176, // 278: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 279: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	185, // 280: farm.v1.Security.token:type_name -> farm.v1.Token
+	185, // 281: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	185, // 282: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	194, // 283: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 284: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 285: farm.v1.Farm.One:input_type -> farm.v1.Call
+	133, // 286: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	199, // 287: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	137, // 288: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	145, // 289: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	147, // 290: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	155, // 291: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	157, // 292: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	159, // 293: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	124, // 294: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	159, // 295: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	126, // 296: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	128, // 297: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	177, // 298: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	178, // 299: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	180, // 300: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	179, // 301: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	182, // 302: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 303: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 304: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	134, // 305: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	200, // 306: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	161, // 307: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	146, // 308: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	147, // 309: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	156, // 310: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	158, // 311: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	160, // 312: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	125, // 313: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	160, // 314: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	127, // 315: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	129, // 316: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	122, // 317: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	181, // 318: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	181, // 319: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	181, // 320: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	183, // 321: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	303, // [303:322] is the sub-list for method output_type
+	284, // [284:303] is the sub-list for method input_type
+	284, // [284:284] is the sub-list for extension type_name
+	284, // [284:284] is the sub-list for extension extendee
+	0,   // [0:284] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -19416,6 +19903,8 @@ func file_farm_proto_init() {
 		(*Call_ListAttempts)(nil),
 		(*Call_GetWork)(nil),
 		(*Call_ListChanges)(nil),
+		(*Call_GetActivity)(nil),
+		(*Call_CountCalls)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
 		(*Call_Get)(nil),
@@ -19476,6 +19965,8 @@ func file_farm_proto_init() {
 		(*Reply_Attempts)(nil),
 		(*Reply_Work)(nil),
 		(*Reply_Changes)(nil),
+		(*Reply_Activity)(nil),
+		(*Reply_CallCounts)(nil),
 		(*Reply_Messages)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
@@ -19503,14 +19994,14 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[52].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[101].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[125].OneofWrappers = []any{
+	file_farm_proto_msgTypes[106].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[130].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[153].OneofWrappers = []any{
+	file_farm_proto_msgTypes[158].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -19522,14 +20013,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[168].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[173].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   201,
+			NumMessages:   206,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

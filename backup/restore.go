@@ -6,14 +6,18 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"farm/fsm"
 	"farm/internal/base/sys/durable"
 	"farm/internal/base/sys/owner"
 	"farm/internal/credential"
+	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"
@@ -118,6 +122,7 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 
 // ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks
 // the whole backup in a temporary folder. The error is tasks.ErrNotFound if the namespace is missing.
+// The content has no timers, so ReadNamespace logs a warning that names those in the backup.
 func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
@@ -134,6 +139,7 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 			if n := s.Namespace(name); n != nil && n.Exists() {
 				c = &tasks.Contents{Version: n.Version, Items: map[string][]byte{}}
 				s.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
+				remarkOnTimers(ctx, s, name)
 			}
 		})
 		return m.Close()
@@ -142,4 +148,21 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 		err = fmt.Errorf("%w: the backup has no namespace %s", tasks.ErrNotFound, name)
 	}
 	return c, err
+}
+
+// remarkOnTimers names the timers of a namespace in a backup, with their times, so that the user can set them again.
+func remarkOnTimers(ctx context.Context, s *scheduler.State, name string) {
+	timers := s.Timers(name)
+	if len(timers) == 0 {
+		return
+	}
+	var titles []string
+	for _, t := range timers[:min(len(timers), kinds.NamedTimers)] {
+		due := time.Unix(0, max(t.NotBefore, s.Clock)+s.Shift)
+		titles = append(titles, kinds.TimerTitle(t.ID, t.Method())+" for "+due.UTC().Format(time.RFC3339))
+	}
+	text := fmt.Sprintf("timers are not restored, and in the backup %s has %s", name, kinds.TimerList(len(timers), titles))
+	if !remark.Tell(ctx, text) {
+		slog.Warn("farm: " + text)
+	}
 }

@@ -21,6 +21,7 @@ func deploymentsPage(ctx context.Context, v *visit) (*screen, error) {
 type deploymentData struct {
 	*tasks.DeploymentInfo
 	Versions []*tasks.DeploymentInfo
+	Calls    *tasks.CallCounts // nil if the leader is too old
 }
 
 func deploymentPage(ctx context.Context, v *visit) (*screen, error) {
@@ -32,6 +33,13 @@ func deploymentPage(ctx context.Context, v *visit) (*screen, error) {
 		return nil, err
 	}
 	data := deploymentData{DeploymentInfo: d, Versions: append([]*tasks.DeploymentInfo{d}, d.Earlier...)}
+	data.Calls, err = cached(ctx, v.account, address("calls", "pattern", pattern), briefly, func(ctx context.Context) (*tasks.CallCounts, error) {
+		counts, err := v.client.CountCalls(ctx, d.Pattern)
+		return counts, optional(err)
+	})
+	if err != nil {
+		return nil, err
+	}
 	return &screen{Title: "Deployment " + pattern, Command: command("deployment show", pattern), Every: paceFor(len(d.Methods)), Data: data}, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -55,7 +56,11 @@ type namespaceData struct {
 	Declarations string
 	History      []versionRow
 	Cells        []*notebookCell
+	Activity     *tasks.NamespaceActivity // nil if the leader is too old
 }
+
+// IsObject reports whether the page is about methods rather than cells.
+func (d *namespaceData) IsObject() bool { return d.Activity != nil && d.Activity.IsObject() }
 
 type versionRow struct {
 	tasks.NamespaceVersion
@@ -80,10 +85,18 @@ func namespacePage(ctx context.Context, v *visit) (*screen, error) {
 		func() error { return d.loadContent(ctx, v, ns) },
 		func() error { return optional(d.loadHistory(ctx, ns)) },
 		func() (err error) {
+			d.Activity, err = ns.Activity(ctx)
+			return optional(err)
+		},
+		func() (err error) {
 			d.Cells, err = v.notebook(ctx, d.Name)
 			return err
 		})
-	return &screen{Title: "Namespace " + d.Name, Command: command("repl", d.Name), Every: normalPace, Data: d}, err
+	s := &screen{Title: "Namespace " + d.Name, Command: command("repl", d.Name), Every: normalPace, Data: d}
+	if d.IsObject() {
+		s.Command = command("ns show", d.Name)
+	}
+	return s, err
 }
 
 func (d *namespaceData) loadContent(ctx context.Context, v *visit, ns *tasks.Namespace) (err error) {
@@ -138,16 +151,23 @@ func (d *namespaceData) loadHistory(ctx context.Context, ns *tasks.Namespace) er
 
 func restoreNamespace(ctx context.Context, v *visit) (next, done string, err error) {
 	version, err := v.number("version")
+	done = fmt.Sprintf("Version %d is restored, as a new version.", version)
 	if err == nil {
-		err = v.client.Namespace(v.arg("name")).Restore(ctx, uint64(version))
+		err = v.client.Namespace(v.arg("name")).Restore(withRemarks(ctx, &done), uint64(version))
 	}
-	return address("namespace", "name", v.arg("name")), fmt.Sprintf("Version %d is restored, as a new version.", version), err
+	return address("namespace", "name", v.arg("name")), done, err
 }
 
 func forkNamespace(ctx context.Context, v *visit) (next, done string, err error) {
 	from, to := v.arg("name"), strings.TrimSpace(v.arg("to"))
-	if err := v.client.Namespace(from).Fork(ctx, to); err != nil {
+	done = "This is a copy of " + from + "."
+	if err := v.client.Namespace(from).Fork(withRemarks(ctx, &done), to); err != nil {
 		return address("namespace", "name", from), "", err
 	}
-	return address("namespace", "name", to), "This is a copy of " + from + ".", nil
+	return address("namespace", "name", to), done, nil
+}
+
+// withRemarks returns a context whose requests append their remarks to the message of an action.
+func withRemarks(ctx context.Context, message *string) context.Context {
+	return remark.To(ctx, func(text string) { *message += " Note: " + text + "." })
 }

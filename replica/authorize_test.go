@@ -100,7 +100,7 @@ var permitted = map[string]string{
 	"read run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
 	"read run work admin": `Farm/Watch ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments list_messages`,
+		read_variables search_tasks get_overview list_attempts get_work get_activity count_calls list_changes list_map_tasks list_deployments list_messages`,
 	// The role work applies to no pattern of namespaces here.
 	"read run admin": "get_deployment",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.

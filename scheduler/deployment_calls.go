@@ -18,8 +18,7 @@ import (
 
 // callsMethod reports whether a task or submission with these fields runs a program in its namespace. o can be nil.
 func callsMethod(namespace, job string, o *TaskOptions) bool {
-	isProgram := o != nil && o.Work == string(kinds.Program)
-	return isProgram && namespace != "" && job == ""
+	return o != nil && kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
 }
 
 func (c *Submit) callsMethod() bool     { return callsMethod(c.Namespace, c.Job, c.Options) }

@@ -282,6 +282,10 @@ const (
 	singleAttempts = 8
 	// messageOrigins is the level from which a message knows the client's task that has caused it. See task_origin.go.
 	messageOrigins = 8
+	// tracedCalls is the level from which a task records the version that has run it, and the object that has sent it. See task_method.go.
+	tracedCalls = 8
+	// reportedTimers is the level from which removals, restores and forks name timers, and a removal can cancel them. See namespace_timers.go.
+	reportedTimers = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
 )

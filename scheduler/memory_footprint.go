@@ -38,7 +38,7 @@ func (t *TaskRecord) footprint() int {
 }
 
 func (o *TaskOptions) footprint() int {
-	n := optionsMemory + textMemory(o.Queue, o.Key, o.Trace, o.Work, o.origin) + listMemory(o.Needs)
+	n := optionsMemory + textMemory(o.Queue, o.Key, o.Trace, o.Work, o.origin, o.sentFrom) + listMemory(o.Needs)
 	n += 3 * listMemory(o.After) // State.dependencies has two entries for each
 	if o.Unique != nil {
 		n += elementMemory + textMemory(o.Unique.Key)

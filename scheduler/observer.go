@@ -9,7 +9,7 @@ import (
 
 // Observer follows the attempts and the finished tasks of a state, so that a node can keep an index
 // of them. The state calls it in the middle of a step. It must change nothing and must not call the
-// state.
+// state, except for DeploymentOf.
 type Observer interface {
 	// Reported announces the accepted report of a running task. Unassigned follows for that task.
 	Reported(t *TaskRecord, c *Complete)

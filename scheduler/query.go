@@ -34,11 +34,14 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *TaskRecord) {
 		}
 	}
 	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec).in(s.rec); t.Namespace == namespace {
+		if t := mustTask(rec); t.Namespace == namespace {
 			found = t
 		}
 		return false
 	})
+	if found != nil {
+		found.in(s.rec) // it can read a record, so it waits for the end of the scan
+	}
 	return found
 }
 

@@ -90,6 +90,7 @@ type State struct {
 	delayed      delayedTasks
 	blocked      blockedTasks
 	deadlines    deadlineList
+	otherTimers  otherTimers
 	messages     messageList
 	placement    *placement.Placement
 
@@ -272,6 +273,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
+		otherTimers:  otherTimers{},
 		messages:     messageList{},
 		dependencies: newDependencies(),
 		blocked:      newBlockedTasks(),
@@ -316,6 +318,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
+	s.otherTimers.add(t)
 	s.beginCall(t)
 	s.joinPlacement(t)
 	n := s.namespaces.get(t.Home())

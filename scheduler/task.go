@@ -19,7 +19,7 @@ type Kind uint8
 const (
 	Run         Kind = iota + 1 // a cell or a call of a handler, as described in Body
 	Patch                       // changes items; Body is an encoded Change
-	Drop                        // removes the namespace
+	Drop                        // removes the namespace; with a Body it also cancels the timers
 	Restore                     // restores an earlier version, see RestoreBody
 	Fork                        // copies another namespace, see ForkBody
 	PatchChunks                 // a Patch with items in chunks; the waiting task refers to the chunks
@@ -75,6 +75,7 @@ type TaskRecord struct {
 	// The small fields are together, so that a task takes less memory.
 	workerIndex   int32         // index in the tasks of its worker
 	liveIndex     int32         // index in State.live
+	timerPlace    int32         // position in State.otherTimers, from 1
 	deadlineIndex heap.Position // position in the heap of deadlines
 	delayIndex    heap.Position // position in the heap of delayed tasks
 	countedAs     countedAs     // see backlogList.count

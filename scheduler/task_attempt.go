@@ -142,6 +142,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
 		s.countDiscarded(t, c.Discarded)
+		if c.Removes {
+			s.remarkOnRemoval(t, t.Namespace)
+		}
 		s.finish(t, Succeeded, c.Outcome)
 		if c.Removes {
 			s.removeOwnNamespace(t)

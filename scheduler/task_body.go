@@ -27,6 +27,7 @@ const (
 type separateBody struct {
 	number, size uint64
 	rec          Records
+	method       []byte // see keepMethod; not stored
 }
 
 func (x *separateBody) key() string {
@@ -78,6 +79,7 @@ func (t *TaskRecord) BodyBytes() int { return len(t.Body) + int(t.separate.bytes
 func (t *TaskRecord) in(rec Records) *TaskRecord {
 	if t.separate != nil {
 		t.separate.rec = rec
+		t.keepMethod()
 	}
 	if t.history != nil {
 		t.history.rec = rec
@@ -98,6 +100,7 @@ func (s *State) setBody(t *TaskRecord, body []byte) {
 	}
 	t.Body, t.separate = nil, new(x)
 	s.rec.Put(x.key(), append([]byte{recordVersion}, body...))
+	t.keepMethod()
 }
 
 // hasFurtherRecords reports whether the body or the history of a task has records of its own.

@@ -6,13 +6,20 @@ import (
 )
 
 // The removal of a deployment cancels all its calls, and a method that removes its namespace cancels the messages that the
-// namespace has sent to itself. A note describes both. It stays in rest.cancelled until the last of its calls has ended.
+// namespace has sent to itself. A Drop can cancel those and all timers. A note describes each of them.
+// It stays in rest.cancelled until the last of its calls has ended.
 
 // fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no note.
 const fewCalls = 8
 
+// withTimers is the state of the note of a Drop.
+const withTimers = 1
+
 // cancels reports whether a task belongs to a cancellation.
 func (n *note) cancels(t *TaskRecord) bool {
+	if n.state == withTimers {
+		return t.Order <= n.upTo && t.Namespace == n.name && t.endsWithTimers()
+	}
 	if t.Order > n.upTo || !t.callsMethod() || !matches(n.name, t.Namespace) {
 		return false
 	}

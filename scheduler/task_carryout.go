@@ -12,7 +12,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 	r := Result{Code: OK}
 	switch t.Kind {
 	case Drop:
-		s.clearNamespace(n)
+		r = s.drop(n, t)
 	case Commit:
 		r = s.commit(t)
 	default:
@@ -20,6 +20,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		c, r = s.namespaces.plan(n, t, s.Level)
 		if r.Code == OK {
 			s.change(n, t.ID, &c)
+			s.remarkOnContent(t)
 		}
 	}
 	if r.Code == OK {

@@ -125,6 +125,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	if parent != nil {
 		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
 		s.inheritOutsiders(t, parent)
+		s.noteSentFrom(t, parent)
 		s.noteSender(t, parent)
 		s.noteOrigin(t, c, parent)
 	}
@@ -169,6 +170,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
+	s.otherTimers.add(t)
 	s.beginCall(t)
 	s.joinPlacement(t)
 	s.touch(t)
@@ -233,6 +235,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 		t.options().startsLate = true
 	}
 	t.Attempt = t.nextAttempt()
+	s.noteVersion(t)
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
 	t.dropResumable()
@@ -301,6 +304,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.dequeue(t)
 	s.deadlines.remove(t)
 	s.placement.Leave(&t.placing)
+	s.otherTimers.remove(t)
 	s.endCall(t)
 	t.dropSetbacks()
 	s.uniqueKeys.release(t, false)

@@ -55,6 +55,9 @@ type TaskOptions struct {
 	messageIndex   int32           // index in State.messages; not stored
 	origin         string          // see task_origin.go
 	files          *chunk.Manifest // see OutputFiles
+	ranVersion     uint64          // see RanVersion
+	sentFrom       string          // see SentFrom
+	timerRemark    *string         // see TimerRemark; a pointer takes less memory
 	setbacks       *setbacks       // nil unless attempts of the live task have failed
 	resumable      *resumable      // see worker_return.go
 	race           *race           // see task_second.go
@@ -83,6 +86,9 @@ const (
 	optLossLimit   = 130
 	optSingledOut  = 131
 	optFingerprint = 180
+	optRanVersion  = 191
+	optSentFrom    = 192
+	optTimerRemark = 193
 	optConfined    = 195
 	optOwnMessage  = 196
 	optStartsLate  = 197
@@ -179,6 +185,7 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.outsiders != 0 {
 		w.put(optOutsiders, append(w.room[:0], byte(o.outsiders)))
 	}
+	o.writeForPeople(w)
 	if o.confined != nil {
 		w.put(optConfined, o.confined.append(w.room[:0]))
 	}
@@ -266,11 +273,39 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	case optResumable:
 		o.resumable = readResumable(r)
 	default:
-		if !o.Timing.set(tag, r) {
+		if !o.Timing.set(tag, r) && !o.setForPeople(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
 		}
 	}
 	return r.Done()
+}
+
+// writeForPeople writes the options that only explain a task.
+func (o *TaskOptions) writeForPeople(w *optionWriter) {
+	if o.ranVersion != 0 {
+		w.put(optRanVersion, wire.AppendUint(w.room[:0], o.ranVersion))
+	}
+	if o.sentFrom != "" {
+		w.put(optSentFrom, wire.AppendString(w.room[:0], o.sentFrom))
+	}
+	if o.timerRemark != nil {
+		w.put(optTimerRemark, wire.AppendString(w.room[:0], *o.timerRemark))
+	}
+}
+
+// setForPeople decodes an option of writeForPeople, and reports whether the tag is one of those.
+func (o *TaskOptions) setForPeople(tag uint64, r *wire.Reader) bool {
+	switch tag {
+	case optRanVersion:
+		o.ranVersion = r.Uint()
+	case optSentFrom:
+		o.sentFrom = r.String()
+	case optTimerRemark:
+		o.timerRemark = new(r.String())
+	default:
+		return false
+	}
+	return true
 }
 
 // None reports whether no option is set.
@@ -279,6 +314,8 @@ func (o *TaskOptions) None() bool {
 	case o == nil:
 		return true
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
+		return false
+	case o.ranVersion != 0, o.sentFrom != "", o.timerRemark != nil:
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false

@@ -181,6 +181,7 @@ func (s *State) applyWrites(t *TaskRecord, a *Access) {
 		w := &a.Writes[i]
 		if w.Drop {
 			s.dropInCommit(t, w.Namespace)
+			s.remarkOnRemoval(t, w.Namespace)
 		}
 		if !w.Delta.Empty() {
 			s.change(s.namespaces.open(w.Namespace, s.Clock), t.ID, &w.Delta)

@@ -132,6 +132,7 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if err := t.inlineArguments(); err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
+	t.Delay = taskopts.SubtaskDelay(t.Delay)
 	m, err := t.request(false)
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)

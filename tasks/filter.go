@@ -36,6 +36,7 @@ type Filter struct {
 	Cause     string
 	ErrorText string // text in their error or in Info.Causes, in any case
 	Waiting   string // WaitingGroup.Reason of queued tasks
+	Method    string // method that they call, such as Account.Deposit; ErrInvalid below feature level 8
 	// Since and Until limit the end of finished tasks, and the submission of others. Until is
 	// exclusive.
 	Since, Until time.Time
@@ -44,6 +45,9 @@ type Filter struct {
 // wire returns the request for the filter, without its limit and the conditions that need an index.
 func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 	if err := c.checkGroupFilter(ctx, f.Namespace); err != nil {
+		return nil, err
+	}
+	if err := c.checkMethodFilter(ctx, f.Method); err != nil {
 		return nil, err
 	}
 	o := taskopts.Values{Labels: f.Labels}
@@ -59,5 +63,5 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 
 // needsIndex reports whether the filter has conditions that only a search supports.
 func (f *Filter) needsIndex() bool {
-	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
+	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
 }

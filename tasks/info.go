@@ -348,6 +348,13 @@ type Info struct {
 
 	By string // ID of the token whose rights the task has; empty in an open farm
 
+	// Method is the method that the task calls, such as Account.Deposit. DeploymentVersion is the version of the deployment in
+	// its current or last attempt, or 0. A farm records that from feature level 8.
+	Method            string
+	DeploymentVersion uint64
+	// Order is the position of the task among all tasks. It tells the order in which the calls of one commit have run.
+	Order uint64
+
 	// CheckpointBytes is the size of the task's checkpoint, or of those of all its inputs together.
 	// CheckpointSaved is the time of the newest one. Only Get sets them.
 	CheckpointBytes int64
@@ -434,6 +441,7 @@ func newInfo(t *api.Task) *Info {
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Slow = slowSteps(t)
+	i.Method, i.DeploymentVersion, i.Order = t.GetMethod(), t.GetDeploymentVersion(), t.GetOrder()
 	i.ReusedFrom = t.GetReusedFrom()
 	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
 	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())

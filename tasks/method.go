@@ -42,9 +42,9 @@ func Method(name string, args ...any) Task {
 
 // callsDeployment reports whether the task names a method, and leaves the code to the deployment of its namespace.
 func (t *Task) callsDeployment() bool {
-	hasCode := t.Program != nil || t.Source+t.Handler != "" || len(t.Command) > 0
-	needsNamespace := t.Namespace != "" || t.arguments != nil
-	return !hasCode && needsNamespace && kinds.ReceiverOf(t.Call) != ""
+	hasOtherCode := t.Source != "" || t.Handler != "" || len(t.Command) > 0
+	needsNamespace := t.Namespace != "" || t.arguments != nil // addMethod explains a missing namespace, and refuses a job
+	return t.Program == nil && kinds.CallsMethod(kinds.Target{Call: t.Call, HasOtherCode: hasOtherCode, InNamespace: needsNamespace})
 }
 
 // Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of the receiver is a

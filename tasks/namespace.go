@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/work/feature"
 	"farm/internal/work/group"
+	"farm/internal/work/remark"
 	"farm/namespace/value"
 )
 
@@ -180,9 +181,19 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
-// before.
+// before. Its timers stay, and can create it again; from feature level 8, Drop logs a warning that names them. So do Restore
+// and Fork, which neither change nor copy timers.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name}}})
+}
+
+// DropWithTimers is like Drop, but the same commit cancels the timers of the namespace, and the messages that its methods have
+// sent to it. The token must apply to all of them. It needs feature level 8.
+func (n *Namespace) DropWithTimers(ctx context.Context) error {
+	if err := n.c.conn.Require(ctx, feature.TimerRemoval); err != nil {
+		return fmt.Errorf("remove %s: %w", n.name, err)
+	}
+	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name, Cancel: true}}})
 }
 
 // NamespaceVersion describes one version of a namespace.
@@ -235,8 +246,13 @@ type Contents struct {
 
 // Export returns the whole content of the namespace. Errors include ErrLimit if the small values
 // are too many for one answer, and ErrConflict if the namespace kept changing.
+// The content has no timers, so Export logs a warning that names them.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
-	return n.readContents(ctx, func(string) bool { return true })
+	c, err := n.readContents(ctx, func(string) bool { return true })
+	if err == nil {
+		n.remarkOnExport(ctx)
+	}
+	return c, err
 }
 
 // Import creates the namespace from exported items. Errors include ErrConflict if the namespace
@@ -250,7 +266,11 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 	if q.Items, err = n.importItems(ctx, slices.Sorted(maps.Keys(items)), items); err != nil {
 		return fmt.Errorf("import into %s: %w", n.name, err)
 	}
-	return n.write(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}})
+	if err := n.write(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}}); err != nil {
+		return err
+	}
+	n.remarkOnImport(ctx)
+	return nil
 }
 
 // NamespaceInfo describes a namespace.
@@ -375,7 +395,10 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 	}
 	r, err := n.c.conn.Do(ctx, msg, true)
 	if err == nil {
-		warnOnce(r.GetTask().GetNotice())
+		isAskedFor := msg.GetDrop().GetCancel()
+		if notice := r.GetTask().GetNotice(); !remark.Tell(ctx, notice) && !isAskedFor {
+			warnOnce(notice)
+		}
 		_, err = n.c.awaitFinal(ctx, r.GetTask())
 	}
 	if err != nil {

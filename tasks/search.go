@@ -79,7 +79,7 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 		return nil, err
 	}
 	list.From, list.Limit, list.Brief = cursor, wireLimit(f.Limit), mode != searchWhole
-	q := &api.SearchTasks{List: list, Count: mode == searchCount,
+	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method,
 		Worker: f.Worker, Cause: f.Cause, Text: f.ErrorText, Waiting: f.Waiting, Since: wireBound(f.Since), Until: wireBound(f.Until)}
 	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}})
 	return r.GetTasks(), err

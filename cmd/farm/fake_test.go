@@ -355,6 +355,8 @@ func (f *fakeFarm) namespaceCall(c *api.Call) *api.Reply {
 	case *api.Call_Drop:
 		delete(f.vars, op.Drop.Namespace)
 		return finished
+	case *api.Call_GetActivity:
+		return &api.Reply{Result: &api.Reply_Activity{Activity: &api.Activity{}}}
 	case *api.Call_GetHistory:
 		return &api.Reply{Result: &api.Reply_History{History: &api.History{Versions: []*api.Version{
 			{Number: 3, Made: 2_500_000_000, Task: "t3", Changed: 1, Restorable: true}, {Number: 2, Made: 1_000_000_000, Task: "t2", Changed: 4}}}}}

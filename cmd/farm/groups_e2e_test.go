@@ -37,6 +37,7 @@ var groupUses = []groupUse{
 	{"scatter c* xs list.json", 0, "3 elements in 3 namespaces"},
 	{"gather c{2..1} xs", 0, "[3,2]"},
 	{"remove c* xs", 0, ""},
+	{"logs --ns c1,c2", 0, "cell in c2, succeeded"},
 	{"ns show c1,c2", 0, "\nc2:\n"},
 	{"ns history c{1..2}", 0, "c2\n"},
 	{"ns history -o {{.namespace}} c*", 0, "c1\nc2\n"},

@@ -76,6 +76,15 @@ func (o *Values) Check() error {
 	return cmp.Or(checkDate("At", o.At), checkDate("Deadline", o.Deadline), o.Unique.check())
 }
 
+// SubtaskDelay returns the delay that a subtask gets. A negative delay, as time.Until returns it after an outage, means "now". It
+// becomes the shortest delay instead of none, because only a chain of timers can be endless.
+func SubtaskDelay(asked time.Duration) time.Duration {
+	if asked < 0 {
+		return time.Nanosecond
+	}
+	return asked
+}
+
 // CheckLimits returns an *Error if a number or duration is outside the limits of its option. task is
 // as for Of.
 func CheckLimits(task any) error { return Of(task).checkLimits() }

@@ -135,16 +135,15 @@ func workOf(d *scheduler.Deployment) *api.Work {
 	return w
 }
 
+func callsMethod(s *api.Submit) bool {
+	hasOtherCode := s.Work.Source != "" || s.Work.Handler != ""
+	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(s.Kind), Call: s.Work.Call, HasOtherCode: hasOtherCode, InNamespace: s.Namespace != "", InJob: s.Job != ""})
+}
+
 // asDeployedCall returns the submission of a program if s has only the names of a namespace and of a method. So cells,
-// handlers and the clients of all releases can call a deployed method. No function of a cell has a dot in its name.
+// handlers and the clients of all releases can call a deployed method.
 func asDeployedCall(s *api.Submit) *api.Submit {
-	w := s.Work
-	namesMethod := s.Namespace != "" && kinds.ReceiverOf(w.Call) != ""
-	hasOtherCode := w.Source != "" || w.Handler != "" || len(s.Attached.GetProgram()) > 0
-	if !namesMethod || hasOtherCode || s.Job != "" {
-		return s
-	}
-	if s.Kind != "" && s.Kind != string(kinds.Program) {
+	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
 		return s
 	}
 	needs := kinds.WithLevel(s.Needs, feature.Methods.Level())

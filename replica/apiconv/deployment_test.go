@@ -25,6 +25,19 @@ func TestSchedulerReadsTheMethod(t *testing.T) {
 	}
 }
 
+func TestMethodIsFoundInAnyOrderOfFields(t *testing.T) {
+	want := &api.Work{Call: "Account.Deposit", Inputs: [][]byte{[]byte("1")}}
+	work, _ := proto.Marshal(&api.Work{Inputs: want.Inputs})
+	work, _ = proto.MarshalOptions{}.MarshalAppend(work, &api.Work{Call: want.Call})
+	body, got := kinds.WithCallFirst(work, want.Call), &api.Work{}
+	if err := proto.Unmarshal(body, got); err != nil || !proto.Equal(got, want) || kinds.CallIn(body) != want.Call {
+		t.Errorf("the body is %q: %v", body, err)
+	}
+	if again := kinds.WithCallFirst(body, want.Call); len(again) != len(body) {
+		t.Errorf("a body that begins with its method has become %q", again)
+	}
+}
+
 func TestNamesAloneCallADeployedMethod(t *testing.T) {
 	for call, want := range map[string]kinds.Name{"Account.Deposit": kinds.Program, "Deposit": kinds.Cell} {
 		c, err := Submit(&api.Submit{Id: "t", Namespace: "a", Work: &api.Work{Call: call}})

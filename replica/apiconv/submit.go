@@ -10,6 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
 )
@@ -33,6 +34,9 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(s.Work) // deterministic, because the scheduler compares bodies
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the task: %w", err)
+	}
+	if callsMethod(s) {
+		body = kinds.WithCallFirst(body, s.Work.Call)
 	}
 	c := &scheduler.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: scheduler.Run, Body: body, Options: optionsOf(s)}
 	toCommand.Copy(c, s)

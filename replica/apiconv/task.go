@@ -13,6 +13,7 @@ import (
 	"farm/internal/resources"
 	"farm/internal/wire/bulk"
 	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )
@@ -46,6 +47,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	if path := o.Left.GetUnfollowed(); path != "" && v.ReusedFrom != "" {
 		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
 	}
+	v.Notice = remark.Join(v.Notice, t.TimerRemark())
 	if v.Error == nil {
 		v.Error = impliedError(t)
 	}
@@ -175,6 +177,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
 	v.ReusedFrom = t.ReusedFrom()
+	v.Method, v.DeploymentVersion = t.Method(), t.RanVersion()
 	v.DuplicateSubtasks = t.DuplicateSubtasks()
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked

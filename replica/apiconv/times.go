@@ -22,6 +22,8 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		by.moveTasks(x.Tasks.Tasks)
 	case *api.Reply_Messages:
 		by.moveTasks(x.Messages.Failed)
+	case *api.Reply_Activity:
+		by.moveTasks(slices.Concat(x.Activity.Timers, x.Activity.Unfinished, x.Activity.Latest, x.Activity.Failed))
 	case *api.Reply_Overview:
 		by.move(&x.Overview.Time, &x.Overview.Start)
 		for _, q := range x.Overview.Queues {

@@ -24,7 +24,7 @@ var notShifted = []string{
 	"Overview.interval", "Reply.age", "Task.keep", "Progress.done", "Progress.total", "Token.created", "Token.expires", "AuditEvent.time", "Schedule.next", "Schedule.last", "Schedule.token_expires",
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
 	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from", "Status.ask_after", "CopiesReport.lacking_for",
-	"Straggler.age", "Straggler.typical", "JobWorker.mean",
+	"Straggler.age", "Straggler.typical", "JobWorker.mean", "MethodCounts.mean", "MethodCounts.longest",
 	"Retention.usual", "Retention.tasks", "Retention.jobs", "QueueRetention.failed",
 	"JobLimits.timeout", "JobLimits.memory", "CopiesReport.lacking_for",
 	"Submit.memory", "Submit.duration", "Resources.memory", "WorkerInfo.used_memory",

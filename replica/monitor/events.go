@@ -76,6 +76,7 @@ func (o *Observer) Observe(a fsm.Applied, leads bool) {
 	events = appendEvents(events, a)
 	if o.Metrics != nil {
 		o.Metrics.tasks.count(a.State.Clock, events)
+		o.Metrics.calls.count(a.State, events)
 	}
 	if o.Tracer != nil {
 		o.Tracer.record(a.State, before, events)

@@ -21,6 +21,7 @@ const MaxScrapes = 4
 type Metrics struct {
 	registry  *prometheus.Registry
 	tasks     *taskCounters
+	calls     *callCounters
 	logWrites prometheus.Histogram
 	scrapers  *scrapers
 }
@@ -28,7 +29,7 @@ type Metrics struct {
 // NewMetrics returns metrics that call collect in each scrape, to add the present figures.
 func NewMetrics(collect func(Scrape)) *Metrics {
 	r := prometheus.NewRegistry()
-	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
+	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), calls: newCallCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
 		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
 	})}

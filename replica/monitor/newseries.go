@@ -3,6 +3,7 @@ package monitor
 import (
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 
 	dto "github.com/prometheus/client_model/go"
@@ -11,14 +12,14 @@ import (
 // maxScrapers is the number of Prometheus servers whose last scrape a node remembers.
 const maxScrapers = 16
 
-// scrapers lets each counter of a queue begin at 0. Prometheus computes a rise from two samples, so it
+// scrapers lets each counter of a queue or method begin at 0. Prometheus computes a rise from two samples, so it
 // would miss the events that create the counters: the first ones of a queue, and the first after an election.
 type scrapers struct {
 	mu     sync.Mutex
-	queues map[string]map[string]bool // queues with counters in the last scrape, by host
+	queues map[string]map[string]bool // queues and methods with counters in the last scrape, by host
 }
 
-// startAtZero changes the counters of the queues that are new to a Prometheus server. Its next scrape has
+// startAtZero changes the counters of the queues and methods that are new to a Prometheus server. Its next scrape has
 // their values. Other clients always get the values.
 func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 	host, _, err := net.SplitHostPort(q.RemoteAddr)
@@ -30,15 +31,14 @@ func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 	before, now := s.queues[host], map[string]bool{}
 	for _, family := range families {
 		for _, m := range family.Metric {
-			for _, label := range m.Label {
-				if m.Counter == nil || label.GetName() != "queue" {
-					continue
-				}
-				// In the first scrape, the events can be of any age.
-				now[label.GetValue()] = true
-				if before != nil && !before[label.GetValue()] {
-					m.Counter.Value = new(0.0)
-				}
+			subject := subjectOf(m)
+			if m.Counter == nil || subject == "" {
+				continue
+			}
+			// In the first scrape, the events can be of any age.
+			now[subject] = true
+			if before != nil && !before[subject] {
+				m.Counter.Value = new(0.0)
 			}
 		}
 	}
@@ -46,4 +46,15 @@ func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 		s.queues = map[string]map[string]bool{}
 	}
 	s.queues[host] = now
+}
+
+// subjectOf returns a key for the queue or the deployed method of a series, or "".
+func subjectOf(m *dto.Metric) string {
+	var values []string
+	for _, label := range m.Label {
+		if name := label.GetName(); name == "queue" || name == "deployment" || name == "method" {
+			values = append(values, label.GetValue())
+		}
+	}
+	return strings.Join(values, " ")
 }

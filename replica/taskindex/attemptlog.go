@@ -98,6 +98,7 @@ func (l *attemptLog) add(a *span) {
 // Reported implements scheduler.Observer.
 func (d *contents) Reported(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	d.attempts.reported, d.attempts.report = t, c
+	d.timeCall(t, c)
 }
 
 // Unassigned implements scheduler.Observer.

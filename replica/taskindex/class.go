@@ -153,8 +153,10 @@ const (
 	parentName
 	workerName
 	causeName
+	methodName
+	concernName // a namespace whose activity lists the task as a failed or undelivered message
 
-	maxNames = 6 // a failed task has two causeNames: the cause and its kind
+	maxNames = 9 // a failed task can have two concernNames, and has two causeNames: the cause and its kind
 )
 
 var nameSeed = maphash.MakeSeed()
@@ -176,7 +178,9 @@ func appendNames(names []name, t *scheduler.TaskRecord, cause string) []name {
 	names = appendName(appendName(names, jobName, t.Job), parentName, t.Parent)
 	if t.Options != nil {
 		names = appendName(names, keyName, t.Options.Key)
+		names = appendName(names, methodName, t.Method())
 	}
+	names = appendConcerns(names, t)
 	if t.State != scheduler.Queued {
 		names = appendName(names, workerName, t.Worker)
 	}

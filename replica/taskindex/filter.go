@@ -24,6 +24,7 @@ type filter struct {
 	namespaces   *group.Filter
 	state        scheduler.TaskState
 	retrying     bool
+	skipsTimers  bool
 	cause        string // a kind, or the cause of a group
 	details      string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting      string
@@ -54,7 +55,7 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed or cancelled", l.GetState())
 		}
 	}
-	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker} {
+	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker, methodName: q.Method} {
 		f.names = appendName(f.names, name(property), value)
 	}
 	if !f.retrying { // only finished tasks have their cause as a name
@@ -101,6 +102,9 @@ func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
 
 // hasLive reports whether an unfinished task matches all conditions but the text.
 func (f *filter) hasLive(t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
+	if f.skipsTimers && t.IsTimerOfNamespace() {
+		return false
+	}
 	wait := reasons.Of(t)
 	if !accepts(f.waiting, wait.Text) || (f.text != "" || f.retrying) && len(t.Causes) == 0 { // first, because no census spares this check
 		return false

@@ -49,6 +49,7 @@ type contents struct {
 	jobBytes map[name]uint64 // of the finished tasks of each job
 	attempts attemptLog
 	activity activity
+	calls    callLog
 	census   atomic.Pointer[census]
 }
 
@@ -101,6 +102,7 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	if size > 0 {
 		d.countBytes(names[0], size.bytes())
 	}
+	d.countCall(t)
 	switch {
 	case t.State == scheduler.Succeeded:
 		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
@@ -173,7 +175,7 @@ func (r *reader) load(ids []string) {
 	}
 }
 
-// Answer answers a call of SearchTasks, GetOverview or ListAttempts with the tasks that the token
+// Answer answers a call of SearchTasks, GetOverview, ListAttempts, GetActivity or CountCalls with the tasks that the token
 // sees; a nil token sees all. now is the log time, or 0 if only the state knows it.
 func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token, now int64) *api.Reply {
 	r := x.newReader(ctx, token, now)
@@ -182,6 +184,10 @@ func (x *Index) Answer(ctx context.Context, c *api.Call, token *scheduler.Token,
 	case r.err != nil:
 	case c.GetSearchTasks() != nil:
 		reply = r.search(c.GetSearchTasks())
+	case c.GetGetActivity() != nil:
+		reply = r.namespaceActivity(c.GetGetActivity())
+	case c.GetCountCalls() != nil:
+		reply = r.countCalls(c.GetCountCalls().GetPattern())
 	case c.GetListAttempts() != nil:
 		reply = r.listAttempts(c.GetListAttempts())
 	default:

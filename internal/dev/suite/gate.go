@@ -47,7 +47,7 @@ var gateChoices = map[string]choice{
 	"farm/chaos/moved":    {only: []string{"TestLostWorkerChangesNothing", "TestTasksSubmitTasks"}},
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},
 	"farm/cmd/farm": {only: []string{
-		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
+		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev", "TestToolsExplainAnObject",
 		"TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",

@@ -203,7 +203,7 @@ var states = []tasks.State{tasks.Queued, tasks.Running, tasks.Succeeded, tasks.F
 
 func listTasks(c *call) error {
 	q := c.query
-	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"), Handler: q.Get("handler")}
+	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"), Handler: q.Get("handler"), Method: q.Get("method")}
 	if f.State != "" && !slices.Contains(states, f.State) {
 		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), states)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -63,7 +64,8 @@ func (r *run) undo(step) error {
 	if to == 0 {
 		return errors.New("the namespace has no earlier version; %reset empties it")
 	}
-	if err := r.namespace().Restore(r.wait, to); err != nil {
+	ctx := remark.To(r.wait, func(text string) { r.out.note("%s", text) })
+	if err := r.namespace().Restore(ctx, to); err != nil {
 		return err
 	}
 	after, err := r.show(r.wait)

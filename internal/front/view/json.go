@@ -54,6 +54,9 @@ type TaskJSON struct {
 	Alone     bool              `json:"alone,omitempty" about:"whether the unfinished task runs alone on a worker, because workers were lost with it"`
 	taskopts.JSON
 
+	Method            string `json:"method,omitempty" about:"method that it calls, such as Account.Deposit"`
+	DeploymentVersion uint64 `json:"deployment_version,omitempty" about:"version of the deployment in its current or last attempt"`
+
 	CheckpointBytes int64  `json:"checkpoint_bytes,omitempty" about:"size of its checkpoint, or of those of all its inputs; only in task show"`
 	CheckpointSaved string `json:"checkpoint_saved,omitempty" about:"time of its newest checkpoint; only in task show"`
 
@@ -65,7 +68,7 @@ type TaskJSON struct {
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
 	ReusedFrom   string   `json:"reused_from,omitempty" about:"task that has computed the result, if --reuse has taken it from there"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
-	Notice       string   `json:"notice,omitempty" about:"a remark of the worker, for example that the command has run without the sandbox"`
+	Notice       string   `json:"notice,omitempty" about:"a remark, for example that the command has run without the sandbox, or that a removal leaves timers"`
 	ProcessJSON           // only in task show
 
 	Duplicate         bool              `json:"duplicate,omitempty" about:"in the answer to a submission: whether this is an existing task with the same unique key"`
@@ -97,6 +100,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.ReusedFrom = i.ReusedFrom
+	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice
 	for _, step := range i.Slow {
@@ -171,6 +175,7 @@ type NamespaceJSON struct {
 	Changed      string            `json:"changed,omitempty" about:"time of its last change"`
 	Variables    []VarInfoJSON     `json:"variables,omitempty" about:"variables, ordered by name; only in ns show"`
 	Declarations []DeclarationJSON `json:"declarations,omitempty" about:"declarations, in the order of their dependencies; only in ns show"`
+	Activity     *ActivityJSON     `json:"activity,omitempty" about:"deployment, timers and tasks; only in ns show for a single namespace"`
 }
 
 // VersionJSON is a version of a namespace.

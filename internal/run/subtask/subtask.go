@@ -69,6 +69,7 @@ func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
 	if s.Submitted >= namespace.MaxSubmissions {
 		return x, overLimit("tasks that a task submits", s.Submitted+1, namespace.MaxSubmissions)
 	}
+	t.Delay = taskopts.SubtaskDelay(t.Delay)
 	if err := s.checkFields(t); err != nil {
 		return x, err
 	}
@@ -88,7 +89,10 @@ func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
 
 // CallsProgram reports whether a subtask calls a function or method of the submitter's program.
 func (s *Submitter) CallsProgram(t *Task) bool {
-	return s.Program && t.Handler == "" && t.Source == "" && (t.Namespace == "" || kinds.ReceiverOf(t.Call) != "")
+	if !s.Program || t.Handler != "" || t.Source != "" {
+		return false
+	}
+	return t.Namespace == "" || kinds.CallsMethod(kinds.Target{Call: t.Call, InNamespace: true})
 }
 
 // checkFields checks all that needs neither a compiler nor the other subtasks.

@@ -61,6 +61,8 @@ const (
 
 	Portions     // the scheduler itself spreads a large change over several log entries
 	OwnBacklogs  // full memory stops only the work that adds to a backlog
+	MethodFilter // nodes filter tasks by their method
+	TimerRemoval // the removal of a namespace can cancel its timers
 	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 	StepMessages // the farm knows the messages that a task has caused
 	StepUndo     // a restore can state the version that it replaces
@@ -127,6 +129,8 @@ var table = [count]struct {
 
 	Portions:     {level: 8},
 	OwnBacklogs:  {level: 8},
+	MethodFilter: {8, "a filter by method needs", ""},
+	TimerRemoval: {8, "--cancel (DropWithTimers) needs", `use "farm task cancel --ns"`},
 	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},

@@ -17,6 +17,28 @@ func ReceiverOf(call string) string {
 	return ""
 }
 
+// Target has the facts that decide whether a task calls a method.
+type Target struct {
+	Kind               Name   // empty until the leader has stated it
+	Call               string // counts only without a Kind
+	HasOtherCode       bool   // the task has a source, a handler or a command
+	InNamespace, InJob bool
+}
+
+// CallsMethod reports whether a task calls a method. Clients, workers, the leader and the scheduler all ask here.
+//
+// Without a kind, the name decides, because no function of a cell has a dot in its name. The leader then states the kind
+// Program, and CheckMethod keeps all other work of programs out of namespaces.
+func CallsMethod(t Target) bool {
+	switch {
+	case !t.InNamespace, t.InJob, t.HasOtherCode:
+		return false
+	case t.Kind != "":
+		return t.Kind == Program
+	}
+	return ReceiverOf(t.Call) != ""
+}
+
 // CheckMethod returns an error unless a program can run in a namespace with this call, job and number of calls.
 func CheckMethod(call, job string, calls int) error {
 	switch {
@@ -30,16 +52,31 @@ func CheckMethod(call, job string, calls int) error {
 	return nil
 }
 
-// CallIn returns the field call of an encoded api.Work, or "". The scheduler cannot use the API, and reads nothing else of a task's
-// work. The leader encodes fields in the order of their numbers, and the work of a method has no source, so call is the first one.
-func CallIn(work []byte) string {
-	const tag = 2<<3 | 2 // field 2, with a length
-	if len(work) == 0 || work[0] != tag {
-		return ""
+// callTag begins the field call of an encoded api.Work: number 2, with a length.
+const callTag = 2<<3 | 2
+
+// WithCallFirst returns the body of a task that calls a method, from its encoded api.Work. Such a body begins with the field call.
+// Protobuf promises no order of fields, but it lets a field occur twice.
+func WithCallFirst(work []byte, method string) []byte {
+	if string(CallBytes(work)) == method {
+		return work
 	}
-	size, n := binary.Uvarint(work[1:])
-	if n <= 0 || size > uint64(len(work)-1-n) {
-		return ""
+	body := binary.AppendUvarint([]byte{callTag}, uint64(len(method)))
+	return append(append(body, method...), work...)
+}
+
+// CallIn returns the method in a body from WithCallFirst, or "". The scheduler cannot use the API, and reads nothing else of a
+// task's work. Nodes replay stored logs with this function, so its results never change.
+func CallIn(body []byte) string { return string(CallBytes(body)) }
+
+// CallBytes is CallIn without a copy.
+func CallBytes(body []byte) []byte {
+	if len(body) == 0 || body[0] != callTag {
+		return nil
 	}
-	return string(work[1+n:][:size])
+	size, n := binary.Uvarint(body[1:])
+	if n <= 0 || size > uint64(len(body)-1-n) {
+		return nil
+	}
+	return body[1+n:][:size]
 }

@@ -86,6 +86,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read}
 	case *api.Call_ListAttempts, *api.Call_GetWork:
 		return rule{right: read, task: cmp.Or(c.GetListAttempts().GetTask(), c.GetGetWork().GetTask())}
+	case *api.Call_GetActivity, *api.Call_CountCalls:
+		return rule{right: read, namespace: cmp.Or(c.GetGetActivity().GetNamespace(), c.GetCountCalls().GetPattern())}
 	case *api.Call_ListMapTasks:
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:

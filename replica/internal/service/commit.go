@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"farm/api"
+	"farm/internal/work/remark"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
@@ -42,7 +43,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 				return
 			}
 			v := apiconv.Task(t)
-			v.Notice = notice
+			v.Notice = remark.Join(notice, v.Notice)
 			n.answerTask(c, v)
 		})
 	}

@@ -27,7 +27,7 @@ func (n *Service) Read(c *route.Call) {
 		n.getHistory(c, op.GetHistory)
 	case *api.Call_ListChanges:
 		n.show(c, listChanges(op.ListChanges.GetNamespace()))
-	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts:
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity, *api.Call_CountCalls:
 		n.inTurn(c, func() { n.askIndex(c) })
 	case *api.Call_ListTasks:
 		if c.Limited != nil {

@@ -32,7 +32,7 @@ func (n *Service) Write(c *route.Call) {
 			n.life.Go(func() { n.commitSets(c, op.Commit) })
 		}
 	case *api.Call_Drop:
-		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, nil)
+		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, dropBody(op.Drop))
 	case *api.Call_Restore:
 		n.submitNamespaceTask(c, op.Restore, scheduler.Restore, restoreBody(op.Restore))
 	case *api.Call_Fork:
@@ -60,6 +60,14 @@ func (n *Service) Write(c *route.Call) {
 	default: // the router has refused unknown calls
 		n.operate(c, apiconv.OperationOf(c.Call))
 	}
+}
+
+// dropBody returns the body of the task that removes a namespace.
+func dropBody(q *api.DropNamespace) []byte {
+	if q.GetCancel() {
+		return []byte{1}
+	}
+	return nil
 }
 
 // attachedTo returns the attachments of a call, or nil.

@@ -24,7 +24,7 @@ func (a *actions) restoreCommand() *cli.Command {
 			"Without --data, create the folder of a local farm. FILE may be - for standard input.\n\n" +
 			"The new farm refuses the nodes and the running clients and workers of the original. Schedules skip the time since " +
 			"the backup. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
-			"With --ns, copy one namespace into a running farm, where it must not exist.",
+			"With --ns, copy one namespace into a running farm, where it must not exist. Its timers are not restored, but the command names them.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "data", Usage: "make `FOLDER` the data folder of the first node"},
 			&cli.StringFlag{Name: "id", Usage: "call the first node `NAME`; needed if it starts with --id (default: a new name)"},
@@ -113,6 +113,7 @@ func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.Ag
 	from := c.String("ns")
 	to := cmp.Or(c.String("as"), from)
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+		ctx = a.io.WithRemarks(ctx)
 		saved, err := backup.ReadNamespace(ctx, r, from, keys...)
 		if err != nil {
 			return err

@@ -43,21 +43,13 @@ func (a *actions) nsCommand() *cli.Command {
 			},
 			{
 				Name: "show", Usage: "show the content of a namespace", UsageText: "farm ns show [flags] NS", Flags: cmdline.ClientFlags(),
-				Description: connect.SelectionHelp + " A line with its name then precedes the content of each namespace.",
+				Description: "For a single namespace, standard error has its timers and failed messages. For an object it also has the values of small fields, and the latest calls. " +
+					connect.SelectionHelp + " A line with its name then precedes the content of each namespace.",
 				Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 					return a.runNsShow(ctx, conn, args[0], c.Bool("json"))
 				}),
 			},
-			{
-				Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...", Flags: cmdline.ClientFlags(),
-				Description: "Tasks that you have already submitted to the namespace finish first. " + connect.SelectionHelp,
-				Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-					return a.forEachNamespace(ctx, conn, strings.Join(args, ","), func(ctx context.Context, ns string) error {
-						return conn.Namespace(ns).Drop(ctx)
-					})
-				}),
-			},
-			a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsUndoCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
+			a.nsRemoveCommand(), a.nsHistoryCommand(), a.nsRestoreCommand(), a.nsUndoCommand(), a.nsForkCommand(), a.nsExportCommand(), a.nsImportCommand(),
 		},
 	}
 }
@@ -88,6 +80,9 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selec
 	if err != nil {
 		return err
 	}
+	if !many {
+		return a.showOne(ctx, conn, names[0], asJSON)
+	}
 	var deployments []*tasks.DeploymentInfo
 	if !asJSON {
 		deployments, _ = conn.Deployments(ctx) // an older farm refuses the call
@@ -98,9 +93,7 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selec
 			if asJSON {
 				return a.io.PrintJSON(view.Namespace(n))
 			}
-			if many {
-				fmt.Fprintf(a.io.Out, "%s:\n", name)
-			}
+			fmt.Fprintf(a.io.Out, "%s:\n", name)
 			a.printNamespace(n, deploymentOf(deployments, name))
 			return nil
 		}, err
@@ -136,10 +129,28 @@ func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentIn
 	return nil
 }
 
+func (a *actions) nsRemoveCommand() *cli.Command {
+	return &cli.Command{
+		Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...",
+		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. Without --cancel, the timers stay and " +
+			"can create the namespace again, so the command names them. " + connect.SelectionHelp,
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "cancel", Usage: "cancel the timers of the namespace in the same commit"}),
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			drop := (*tasks.Namespace).Drop
+			if c.Bool("cancel") {
+				drop = (*tasks.Namespace).DropWithTimers
+			}
+			return a.forEachNamespace(ctx, conn, strings.Join(args, ","), func(ctx context.Context, ns string) error {
+				return drop(conn.Namespace(ns), ctx)
+			})
+		}),
+	}
+}
+
 func (a *actions) nsForkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "fork", Usage: "copy a namespace", UsageText: "farm ns fork [flags] NS NEW",
-		Description: "NEW receives the committed content of NS, without the effects of running and queued tasks. The command fails if " +
+		Description: "NEW receives the committed content of NS, without its timers and the effects of running and queued tasks. The command fails if " +
 			"NEW exists. NEW may be a list (a,b) or a range ('c{0..3}'), and each of its namespaces then gets a copy.",
 		Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {

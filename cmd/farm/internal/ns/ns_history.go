@@ -67,7 +67,7 @@ func (a *actions) nsRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "restore an earlier version of a namespace", UsageText: "farm ns restore --version V [flags] NS",
 		Description: "Tasks that you have already submitted to the namespace finish first. The restore makes a new version, so you can undo it in the " +
-			"same way. \"farm ns history\" lists the versions.",
+			"same way. Timers stay as they are, and the command names them. \"farm ns history\" lists the versions.",
 		Flags: cmdline.ClientFlags(&cli.Uint64Flag{Name: "version", Usage: "restore `VERSION`"}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.Uint64("version") == 0 {
@@ -77,7 +77,7 @@ func (a *actions) nsRestoreCommand() *cli.Command {
 				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return conn.Namespace(args[0]).Restore(ctx, c.Uint64("version"))
+				return conn.Namespace(args[0]).Restore(a.io.WithRemarks(ctx), c.Uint64("version"))
 			})
 		}),
 	}

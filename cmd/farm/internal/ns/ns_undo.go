@@ -32,7 +32,7 @@ func (a *actions) runNsUndo(ctx context.Context, conn *connect.Connection, selec
 	if err != nil {
 		return err
 	}
-	restored, err := group.Undo(ctx, step)
+	restored, err := group.Undo(a.io.WithRemarks(ctx), step)
 	if len(restored) > 0 {
 		a.io.Message("restored %s; sent messages stay sent, so their effects in other namespaces remain", view.Selection(restored))
 	} else if ctx.Err() == nil {

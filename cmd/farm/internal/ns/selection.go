@@ -6,6 +6,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -15,9 +16,18 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 		return err
 	}
 	if !many {
-		return do(ctx, names[0])
+		return do(a.io.WithRemarks(ctx), names[0])
 	}
-	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) { return nil, do(ctx, ns) })
+	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
+		var remarks []string
+		err := do(remark.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)
+		return func() error {
+			for _, text := range remarks {
+				a.io.Message("%s", text)
+			}
+			return nil
+		}, err
+	})
 }
 
 // missingNamespace replaces the error for a missing variable if its whole namespace is

@@ -23,12 +23,22 @@ func (a *actions) logsCommand() *cli.Command {
 	var follow bool
 	var attempt int
 	return &cli.Command{
-		Name: "logs", Usage: "print the output of a task", UsageText: "farm logs [-f | --attempt N] ID",
+		Name: "logs", Usage: "print the output of a task or namespace", UsageText: "farm logs [-f | --attempt N] ID\nfarm logs [-f] [--limit N] --ns NS",
 		Description: "Write the standard output of the task to standard output, and its standard error to standard error. Ctrl-C ends " +
-			"the command, not the task.",
+			"the command, not the task.\n\n" +
+			"With --ns, print the output of the latest finished tasks of a namespace, the oldest first. Before each task, a line on standard error " +
+			"has its time, ID, method and outcome. -f then adds each further task when it ends.",
 		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "f", Usage: "follow the output until the task ends", Destination: &follow},
-			&cli.IntFlag{Name: "attempt", Usage: "print the output of the failed attempt `N`", Destination: &attempt}),
-		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			&cli.IntFlag{Name: "attempt", Usage: "print the output of the failed attempt `N`", Destination: &attempt},
+			&cli.StringFlag{Name: "ns", Usage: "print the output of the tasks in `NAMESPACE`. It may be a list (a,b), a glob ('c*') or a range ('c{0..3}')"},
+			&cli.IntFlag{Name: "limit", Usage: "with --ns: begin with the latest `N` tasks", Value: 100}),
+		Action: cmdline.Action(0, 1, func(c *cli.Context, args []string) error {
+			if c.IsSet("ns") {
+				return a.namespaceLogs(c, args)
+			}
+			if len(args) == 0 || c.IsSet("limit") {
+				return cmdline.UsageErrorf("logs: give the ID of a task, or --ns NS with an optional --limit")
+			}
 			if follow && c.Bool("json") {
 				return cmdline.UsageErrorf("logs: use either -f or --json")
 			}
@@ -37,19 +47,22 @@ func (a *actions) logsCommand() *cli.Command {
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				if attempt > 0 {
-					return explainJob(ctx, conn, args[0], a.earlierLogs(ctx, conn, args[0], attempt))
+					return explainID(ctx, conn, args[0], a.earlierLogs(ctx, conn, args[0], attempt))
 				}
-				return explainJob(ctx, conn, args[0], a.runLogs(ctx, conn, args[0], follow, c.Bool("json")))
+				return explainID(ctx, conn, args[0], a.runLogs(ctx, conn, args[0], follow, c.Bool("json")))
 			})
 		}),
 	}
 }
 
-// explainJob adds advice to the error for a missing task, if the ID belongs to a job.
-func explainJob(ctx context.Context, conn *connect.Connection, id string, err error) error {
+// explainID adds advice to the error for a missing task, if the ID belongs to a job or a namespace.
+func explainID(ctx context.Context, conn *connect.Connection, id string, err error) error {
 	if errors.Is(err, tasks.ErrNotFound) {
 		if _, noJob := conn.Job(ctx, id); noJob == nil {
 			return fmt.Errorf(`%w; that is a job: "farm task list --job %s" lists its tasks, and "farm job results %[2]s" prints its results`, err, id)
+		}
+		if _, noNamespace := conn.Namespace(id).Show(ctx); noNamespace == nil {
+			return fmt.Errorf(`%w; that is a namespace: "farm logs --ns %s" prints the output of its tasks`, err, id)
 		}
 	}
 	return err

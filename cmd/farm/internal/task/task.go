@@ -44,7 +44,8 @@ func (a *actions) taskLsCommand() *cli.Command {
 	var f tasks.Filter
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
-		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number.",
+		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
+			"A terminal shows the method of each call with the version that ran; scripts get them with -o '{{.method}} {{.deployment_version}}'.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt",
 				&f.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying),
@@ -65,7 +66,13 @@ func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tas
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT").KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "NAMESPACE", "SUBMITTED")
+	const methodColumn = 3
+	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
+	showsMethods := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" }) // scripts count the columns
+	if showsMethods {
+		head = slices.Insert(head, methodColumn, "METHOD")
+	}
+	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "NAMESPACE", "SUBMITTED")
 	for _, i := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Task(i)); err != nil {
@@ -73,7 +80,11 @@ func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tas
 			}
 			continue
 		}
-		t.Row(i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i))
+		row := []any{i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i)}
+		if showsMethods {
+			row = slices.Insert(row, methodColumn, any(view.MethodText(i)))
+		}
+		t.Row(row...)
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()
@@ -153,6 +164,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	line("kind", i.Kind)
 	line("handler", i.Handler)
 	process.Lines(func(name, text string) { line(name, text) })
+	line("version", i.DeploymentVersion)
 	line("uses", strings.Join(i.Grants, ", "))
 	if i.Progress != nil {
 		line("progress", console.ProgressText(i.Progress))

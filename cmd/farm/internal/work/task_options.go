@@ -53,9 +53,14 @@ func (o *TaskOptions) Kind() kinds.Name {
 	return kinds.Of("", o.Task.Handler).Name
 }
 
-// callsDeployment reports whether the task names something to call, but no code.
-func (o *TaskOptions) callsDeployment() bool {
-	return o.Task.Call != "" && o.File+o.Task.Handler == "" && !o.HasCode
+// callsDeployment reports whether the task calls a method without bringing its program.
+func (o *TaskOptions) callsDeployment() bool { return o.File == "" && o.callsMethod() }
+
+func (o *TaskOptions) callsMethod() bool {
+	t := &o.Task
+	hasSourceFile := o.File != "" && !IsFolder(o.File)
+	hasOtherCode := hasSourceFile || o.HasCode || t.Handler != "" || len(t.Command) > 0
+	return kinds.CallsMethod(kinds.Target{Call: t.Call, HasOtherCode: hasOtherCode, InNamespace: t.Namespace != ""})
 }
 
 // Flags returns the flags that fill o.
@@ -174,7 +179,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 	switch {
 	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
 		return cmdline.UsageErrorf("%s: give a command after --, or -c or --handler, not both", verb)
-	case t.Call != "" && (kind != kinds.Program || t.Namespace == "" || kinds.ReceiverOf(t.Call) == ""):
+	case t.Call != "" && !o.callsMethod():
 		return cmdline.UsageErrorf("%s: --call needs a namespace, a method, and a folder unless the namespace has a deployment, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
 	case t.Call != "" && (t.Engine != "" || t.Argv != nil):
 		return cmdline.UsageErrorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)

@@ -1,0 +1,12 @@
+package console
+
+import (
+	"context"
+
+	"farm/internal/work/remark"
+)
+
+// WithRemarks returns a context whose requests write their remarks to standard error.
+func (s *Streams) WithRemarks(ctx context.Context) context.Context {
+	return remark.To(ctx, func(text string) { s.Message("%s", text) })
+}

@@ -1,0 +1,82 @@
+package taskindex
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+	"farm/scheduler"
+)
+
+// newBank returns a state in which acct-1 has declined a call, set a timer, and sent two messages of which one has failed.
+func newBank(t *testing.T) *indexedState {
+	program := []byte("program")
+	hash := chunk.HashOf(program)
+	executable := scheduler.Executable{Arch: "amd64", Content: chunk.Manifest{Size: uint64(len(program)), Chunks: []chunk.Hash{hash}}}
+	d := scheduler.Deployment{Pattern: "acct-*", Needs: []string{"kind:program"}, Attached: &scheduler.Attachments{Program: []scheduler.Executable{executable}}}
+	d.Methods = []string{"A.Pay", "A.Take"}
+	call := func(id, namespace, method string, delay time.Duration) *scheduler.Submit {
+		return &scheduler.Submit{ID: id, Namespace: namespace, Kind: scheduler.Run, Body: kinds.WithCallFirst(nil, method), Delay: int64(delay),
+			Options: &scheduler.TaskOptions{Work: "program", Needs: d.Needs}}
+	}
+	f := newIndexedState(t, scheduler.NewestLevel)
+	f.apply(&scheduler.Upload{Hash: hash, Bytes: program}, &scheduler.Deploy{Deployment: d}, workerUp("w", 4, d.Needs...))
+	f.apply(call("declined", "acct-1", "A.Pay", 0))
+	f.apply(f.report("declined", "error: no money"))
+	f.apply(call("accepted", "acct-1", "A.Pay", 0))
+	c := f.report("accepted", "")
+	c.Duration = 7
+	c.Submits = []*scheduler.Submit{call("timer", "acct-1", "A.Pay", time.Hour), call("lost", "acct-2", "A.Take", 0), call("slow", "acct-3", "A.Take", 0)}
+	f.apply(c)
+	f.apply(f.report("lost", "error: closed"))
+	return f
+}
+
+func TestActivityOfAnObject(t *testing.T) {
+	f := newBank(t)
+	check := func(namespace string, token *scheduler.Token, want string) {
+		t.Helper()
+		a := f.ask(&api.Call{Op: &api.Call_GetActivity{GetActivity: &api.GetActivity{Namespace: namespace}}}, token).GetActivity()
+		var ids [4][]string
+		for i, list := range [][]*api.Task{a.Timers, a.Unfinished, a.Latest, a.Failed} {
+			for _, x := range list {
+				ids[i] = append(ids[i], x.Id)
+			}
+		}
+		if got := fmt.Sprint(ids); got != want {
+			t.Errorf("%s has %s, want %s", namespace, got, want)
+		}
+	}
+	for range 2 {
+		check("acct-1", nil, "[[timer] [slow] [accepted declined] [lost]]")
+		check("acct-2", nil, "[[] [] [lost] [lost]]")
+		check("acct-1", tokenFor("acct-1", "*"), "[[timer] [] [accepted declined] []]")
+		check("acct-1", tokenFor("acct-1", "other"), "[[] [] [] []]")
+		if ids, _ := f.searchAll(&api.SearchTasks{Method: "A.Take"}, nil); fmt.Sprint(ids) != "[slow lost]" {
+			t.Errorf("the calls of A.Take are %v", ids)
+		}
+		f.reload()
+		f.index.Build(t.Context())
+	}
+}
+
+func TestCallsOfTheLastHour(t *testing.T) {
+	f := newBank(t)
+	call := &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: "acct-*"}}}
+	want := &api.CallCounts{Methods: []*api.MethodCounts{{Method: "A.Pay", Calls: 2, Errors: 1, Mean: 7, Longest: 7}, {Method: "A.Take", Calls: 1, Failures: 1}}}
+	if got := f.ask(call, nil).GetCallCounts(); !proto.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+	if n := testing.AllocsPerRun(10, func() { f.index.data.tallyOf(f.state.Task("slow"), f.now) }); n > 0 {
+		t.Errorf("counting a call takes %v allocations", n)
+	}
+	f.pass(time.Hour)
+	if got := f.ask(call, nil).GetCallCounts(); len(got.Methods) > 0 {
+		t.Errorf("an hour later: %v", got)
+	}
+}

@@ -1,0 +1,167 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"farm/internal/wire"
+	"farm/internal/work/kinds"
+)
+
+// The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted them. They are no items, so a
+// removal or a restore leaves them, and a fork lacks them. The task of such a change names them in a remark. A Drop with a Body
+// cancels them instead.
+
+// otherTimers has the timers that messageList lacks, by their namespaces: cells, and the calls of clients. The order differs
+// between replicas, and a task can stay after it has ceased to be a timer.
+type otherTimers map[string][]*TaskRecord
+
+func (l otherTimers) add(t *TaskRecord) {
+	isMessage := t.Parent != "" && t.callsMethod()
+	if t.IsTimerOfNamespace() && !isMessage {
+		l[t.Namespace] = append(l[t.Namespace], t)
+		t.timerPlace = int32(len(l[t.Namespace]))
+	}
+}
+
+func (l otherTimers) remove(t *TaskRecord) {
+	if t.timerPlace == 0 {
+		return
+	}
+	list := l[t.Namespace]
+	last := len(list) - 1
+	list[t.timerPlace-1] = list[last]
+	list[last].timerPlace = t.timerPlace
+	list[last], t.timerPlace = nil, 0
+	l[t.Namespace] = list[:last]
+	if last == 0 {
+		delete(l, t.Namespace)
+	}
+}
+
+// IsTimerOfNamespace reports whether a live task is a timer of its namespace. The tasks of jobs are not, because they end with their job.
+func (t *TaskRecord) IsTimerOfNamespace() bool {
+	return t.Namespace != "" && t.Job == "" && t.Kind == Run && t.isTimer()
+}
+
+func (t *TaskRecord) isOwnMessage() bool { return t.Options != nil && t.Options.ownMessage }
+
+// endsWithTimers reports whether a Drop that cancels the timers of a task's namespace cancels the task. A message of an object to
+// itself could set the next timer.
+func (t *TaskRecord) endsWithTimers() bool { return t.IsTimerOfNamespace() || t.isOwnMessage() }
+
+// Timers returns the timers of a namespace, the next one first.
+func (s *State) Timers(namespace string) []*TaskRecord {
+	return s.pendingIn(namespace, (*TaskRecord).IsTimerOfNamespace)
+}
+
+// pendingIn returns the wanted messages and timers of a namespace, without those that are being cancelled.
+func (s *State) pendingIn(namespace string, isWanted func(*TaskRecord) bool) []*TaskRecord {
+	list := slices.DeleteFunc(slices.Concat(s.messages[namespace], s.otherTimers[namespace]), func(t *TaskRecord) bool {
+		return !isWanted(t) || t.Cancelling || s.cancellationOf(t) != nil
+	})
+	slices.SortFunc(list, func(a, b *TaskRecord) int {
+		return cmp.Or(cmp.Compare(a.NotBefore, b.NotBefore), cmp.Compare(a.Order, b.Order))
+	})
+	return list
+}
+
+// TimerRemark returns what a task that has removed, restored or forked a namespace says about timers, or "".
+func (t *TaskRecord) TimerRemark() string {
+	if t.Options == nil || t.Options.timerRemark == nil {
+		return ""
+	}
+	return *t.Options.timerRemark
+}
+
+// maxRemarkBytes is the size from which a remark names no further namespace.
+const maxRemarkBytes = 2 << 10
+
+func (t *TaskRecord) addRemark(format string, args ...any) {
+	before, text := t.TimerRemark(), fmt.Sprintf(format, args...)
+	if len(before) >= maxRemarkBytes {
+		return
+	}
+	if before != "" {
+		text = before + "; " + text
+	}
+	if len(text) >= maxRemarkBytes {
+		text += "; further namespaces can have timers too"
+	}
+	t.options().timerRemark = &text
+}
+
+// reaches reports whether the token of a task applies to another task.
+func (s *State) reaches(t, other *TaskRecord) bool {
+	if t.By == "" {
+		return true
+	}
+	token, r := s.access.tokenOfWork(t.By, s.Clock, s.Level)
+	return r.Code == OK && token.CoversTask(other).Code == OK
+}
+
+// timerList counts timers, and names the first ones to which the token of a task applies.
+func (s *State) timerList(t *TaskRecord, timers []*TaskRecord) string {
+	var titles []string
+	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
+		if s.reaches(t, x) {
+			titles = append(titles, kinds.TimerTitle(x.ID, x.Method()))
+		}
+	}
+	return kinds.TimerList(len(timers), titles)
+}
+
+// remarkOnRemoval names the timers that outlast a namespace which a task removes. The task is about to succeed.
+func (s *State) remarkOnRemoval(t *TaskRecord, namespace string) {
+	if s.Level < reportedTimers {
+		return
+	}
+	left := s.pendingIn(namespace, func(x *TaskRecord) bool {
+		isCancelledNext := t.callsMethod() && x.isOwnMessage() // see removeOwnNamespace
+		return x != t && x.IsTimerOfNamespace() && !isCancelledNext
+	})
+	if len(left) > 0 {
+		t.addRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless you run "farm ns remove --cancel %[1]s"`,
+			namespace, s.timerList(t, left))
+	}
+}
+
+// remarkOnContent names the timers that do not belong to the content which a Restore or a Fork has just written.
+func (s *State) remarkOnContent(t *TaskRecord) {
+	replacesContent := t.Kind == Restore || t.Kind == Fork
+	if s.Level < reportedTimers || !replacesContent {
+		return
+	}
+	if t.Kind == Fork {
+		original := wire.NewReader(t.Body).String()
+		if lacked := s.Timers(original); len(lacked) > 0 {
+			t.addRemark("the copy %s lacks the timers of %s, which has %s", t.Namespace, original, s.timerList(t, lacked))
+		}
+	}
+	switch own := s.Timers(t.Namespace); {
+	case len(own) > 0:
+		t.addRemark("%s has other content now, but keeps its %s", t.Namespace, s.timerList(t, own))
+	case t.Kind == Restore && s.DeploymentOf(t.Namespace) != nil:
+		t.addRemark("%s has no timer, and a restore brings none back", t.Namespace)
+	}
+}
+
+// drop carries out a task of the kind Drop.
+func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
+	if s.Level < reportedTimers || len(t.Body) == 0 {
+		s.clearNamespace(n)
+		s.remarkOnRemoval(t, n.Name)
+		return Result{Code: OK}
+	}
+	ending := s.pendingIn(n.Name, (*TaskRecord).endsWithTimers)
+	if slices.ContainsFunc(ending, func(x *TaskRecord) bool { return !s.reaches(t, x) }) {
+		return refuse(Denied, "token %s does not apply to all timers of %s: use a token for their queues", t.By, n.Name)
+	}
+	if timers := s.Timers(n.Name); len(timers) > 0 {
+		t.addRemark("the removal of %s has cancelled %s", n.Name, s.timerList(t, timers))
+	}
+	s.cancelCalls(note{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
+	s.clearNamespace(n)
+	return Result{Code: OK}
+}

@@ -1,0 +1,124 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"farm/internal/wire"
+)
+
+// newTimedBank returns a bank whose acct-1 has three timers: its own, a client's call and a cell.
+func newTimedBank(t *testing.T, level uint64) *bank {
+	s := newBank(t)
+	s.Step(&RaiseLevel{level})
+	s.want(OK, s.web, methodCall("open", "acct-1", "A.Pay", ""))
+	s.send("open", timer("own", "acct-1"), timer("elsewhere", "acct-2"))
+	s.want(OK, s.web, timer("asked", "acct-1"))
+	s.want(OK, s.web, &Submit{ID: "cell", Namespace: "acct-1", Kind: Run, Delay: 7200 * second})
+	return s
+}
+
+func cancellingDrop() *Submit {
+	return &Submit{ID: "change", Namespace: "acct-1", Kind: Drop, Body: []byte{1}}
+}
+
+func TestChangesOfANamespaceNameItsTimers(t *testing.T) {
+	const all = "3 timers: own (A.Tick), asked (A.Tick), cell"
+	removal := &Access{Writes: []Write{{Namespace: "acct-1", Drop: true}}}
+	cases := []struct {
+		change *Submit
+		remark string
+		left   int
+	}{
+		{&Submit{ID: "change", Namespace: "acct-1", Kind: Drop}, "leaves " + all + ";", 3},
+		{cancellingDrop(), "has cancelled " + all, 0},
+		{removal.CommitTask("change"), "leaves " + all + ";", 3},
+		{&Submit{ID: "change", Namespace: "acct-1", Kind: Restore, Body: RestoreBody(1)}, "keeps its " + all, 3},
+		{&Submit{ID: "change", Namespace: "acct-2", Kind: Fork, Body: ForkBody("acct-1")}, all + "; acct-2 has other content now, but keeps its 1 timer: elsewhere", 3},
+	}
+	for _, c := range cases {
+		s := newTimedBank(t, reportedTimers)
+		s.want(OK, s.ci, c.change)
+		if got, left := s.Task("change").TimerRemark(), len(s.Timers("acct-1")); !strings.Contains(got, c.remark) || left != c.left {
+			t.Errorf("%q with %d timers, want %q with %d", got, left, c.remark, c.left)
+		}
+		s.wantState("elsewhere", Queued)
+
+		s = newTimedBank(t, reportedTimers-1)
+		s.want(OK, s.ci, c.change)
+		if got, left := s.Task("change").TimerRemark(), len(s.Timers("acct-1")); got != "" || left != 3 {
+			t.Errorf("below the level: %q with %d timers", got, left)
+		}
+	}
+}
+
+func TestMethodNamesTheTimersThatItsRemovalLeaves(t *testing.T) {
+	s := newTimedBank(t, reportedTimers)
+	s.want(OK, s.web, methodCall("close", "acct-1", "A.Pay", ""))
+	s.report("close", Complete{Status: Success, Removes: true})
+	if got := s.Task("close").TimerRemark(); !strings.Contains(got, "leaves 2 timers: asked (A.Tick), cell;") {
+		t.Errorf("the remark is %q", got)
+	}
+}
+
+func TestRemovalCancelsWhatArrivesBeforeItsTurn(t *testing.T) {
+	s := newTimedBank(t, reportedTimers)
+	s.want(OK, s.web, methodCall("busy", "acct-1", "A.Pay", ""))
+	s.want(OK, s.web, cancellingDrop())
+	s.Advance(s.Clock + 3601*second)
+	s.want(OK, s.web, methodCall("returns", "acct-1", "A.Pay", ""))
+	s.send("busy", timer("next", "acct-1"), methodCall("self", "acct-1", "A.Tick", ""))
+	for _, id := range []string{"own", "asked", "cell", "next", "self"} {
+		s.wantState(id, Cancelled)
+	}
+	s.wantState("returns", Running)
+}
+
+func TestRemovalCancelsNoTimerBeyondItsToken(t *testing.T) {
+	s := newTimedBank(t, reportedTimers)
+	narrow := s.deployer("narrow", 0, "other")
+	s.want(OK, narrow, cancellingDrop())
+	if code, _ := s.Task("change").Refusal(); code != Denied || !s.Namespace("acct-1").Exists() {
+		t.Errorf("the removal has ended with %v", code)
+	}
+	s.want(OK, narrow, &Submit{ID: "plain", Namespace: "acct-1", Kind: Drop})
+	if got := s.Task("plain").TimerRemark(); !strings.Contains(got, "leaves 3 timers;") {
+		t.Errorf("the remark is %q", got)
+	}
+}
+
+func TestRemovalCancelsTimersInPortions(t *testing.T) {
+	s := newTimedBank(t, reportedTimers)
+	for i := range 2 * fewCalls {
+		s.want(OK, s.web, timer(fmt.Sprint("t", i), "acct-1"))
+	}
+	timers := s.Timers("acct-1")
+	s.Advance(s.Clock + 1)
+	s.entry.spent[cancelling] = s.portion()
+	s.want(OK, s.web, cancellingDrop())
+	s.wantState("change", Succeeded)
+	s.wantState("cell", Queued)
+	s.Advance(s.Clock + 7201*second)
+	s.want(OK, s.web, timer("later", "acct-1"))
+	for _, x := range timers {
+		s.wantState(x.ID, Cancelled)
+	}
+	s.wantState("later", Queued)
+}
+
+func TestCallKeepsItsMethodVersionAndSender(t *testing.T) {
+	for level, want := range map[uint64]string{tracedCalls - 1: "A.Pay 0, A.Tick 0 from ", tracedCalls: "A.Pay 1, A.Tick 2 from acct-1"} {
+		s := newBank(t)
+		s.Step(&RaiseLevel{level})
+		large := methodCall("pay", "acct-1", "A.Pay", "")
+		large.Body = wire.AppendBytes(large.Body, make([]byte, separateBodyBytes))
+		s.want(OK, s.web, large)
+		s.send("pay", methodCall("sent", "acct-2", "A.Tick", ""))
+		s.want(OK, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tick"))
+		pay, sent := s.Task("pay"), s.Task("sent")
+		if got := fmt.Sprintf("%s %d, %s %d from %s", pay.Method(), pay.RanVersion(), sent.Method(), sent.RanVersion(), sent.SentFrom()); got != want {
+			t.Errorf("level %d: %q, want %q", level, got, want)
+		}
+	}
+}

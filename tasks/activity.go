@@ -1,0 +1,146 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
+)
+
+// NamespaceActivity has the tasks that concern a namespace, as far as the token applies to them. Each list has only its first ten
+// tasks, without their results and output.
+type NamespaceActivity struct {
+	Deployment        string // pattern of its deployment, or empty
+	DeploymentVersion uint64 // the present version
+
+	Timers     []*Info // its unfinished tasks with a delay or a start time, the next one first
+	TimerCount int     // number of all its timers
+	Unfinished []*Info // its other unfinished tasks, and then up to ten that its methods have sent elsewhere
+	Latest     []*Info // its finished tasks, the newest first
+	// Failed has the failed messages to the namespace and from its methods, and its failed calls whose error was no answer
+	// to a caller. The newest comes first.
+	Failed   []*Info
+	Indexing bool // see TaskPage
+}
+
+// IsObject reports whether the namespace has a deployment, or whether one of its listed tasks calls a method.
+func (a *NamespaceActivity) IsObject() bool {
+	listed := slices.Concat(a.Timers, a.Unfinished, a.Latest)
+	return a.Deployment != "" || slices.ContainsFunc(listed, func(t *Info) bool { return t.Method != "" })
+}
+
+// Activity returns the timers, calls and failed messages of the namespace, even if it has no content. Errors include
+// errors.ErrUnsupported if the leader runs an older version of farm.
+func (n *Namespace) Activity(ctx context.Context) (*NamespaceActivity, error) {
+	if err := n.check(); err != nil {
+		return nil, err
+	}
+	return n.activity(ctx, &api.GetActivity{Namespace: n.name})
+}
+
+func (n *Namespace) activity(ctx context.Context, q *api.GetActivity) (*NamespaceActivity, error) {
+	r, err := n.c.conn.Inspect(ctx, &api.Call{Stale: n.stale, Op: &api.Call_GetActivity{GetActivity: q}})
+	if err != nil {
+		return nil, fmt.Errorf("activity of %s: %w", n.name, err)
+	}
+	infos := func(list []*api.Task) (out []*Info) {
+		for _, t := range list {
+			out = append(out, newInfo(t))
+		}
+		return out
+	}
+	a := r.GetActivity()
+	return &NamespaceActivity{Deployment: a.GetDeployment(), DeploymentVersion: a.GetDeploymentVersion(), Indexing: a.GetIndexing(),
+		Timers: infos(a.GetTimers()), TimerCount: int(a.GetTimerCount()),
+		Unfinished: infos(a.GetUnfinished()), Latest: infos(a.GetLatest()), Failed: infos(a.GetFailed())}, nil
+}
+
+func (a *NamespaceActivity) timerList() string {
+	var titles []string
+	for _, t := range a.Timers {
+		titles = append(titles, kinds.TimerTitle(t.ID, t.Method))
+	}
+	return kinds.TimerList(a.TimerCount, titles)
+}
+
+// timersForRemark returns the timers after a request that has succeeded. An error must not look like the failure of that request.
+func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
+	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
+	if err == nil {
+		return a
+	}
+	if !errors.Is(err, errors.ErrUnsupported) {
+		tellOrWarn(ctx, "cannot look for timers: %v", err)
+	}
+	return &NamespaceActivity{}
+}
+
+func (n *Namespace) remarkOnExport(ctx context.Context) {
+	if a := n.timersForRemark(ctx); a.TimerCount > 0 {
+		tellOrWarn(ctx, "the export lacks the timers of %s, which has %s", n.name, a.timerList())
+	}
+}
+
+func (n *Namespace) remarkOnImport(ctx context.Context) {
+	switch a := n.timersForRemark(ctx); {
+	case a.TimerCount > 0:
+		tellOrWarn(ctx, "the new content brings no timers, but %s still has %s", n.name, a.timerList())
+	case a.Deployment != "":
+		tellOrWarn(ctx, "%s has no timer, because the new content brings none; if it needs one, call the method that sets it", n.name)
+	}
+}
+
+func tellOrWarn(ctx context.Context, format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !remark.Tell(ctx, text) {
+		warnOnce(text)
+	}
+}
+
+// checkMethodFilter checks Filter.Method. An older node would ignore it, and select the calls of all methods.
+func (c *Client) checkMethodFilter(ctx context.Context, method string) error {
+	switch {
+	case method == "":
+		return nil
+	case kinds.ReceiverOf(method) == "" || strings.ContainsAny(method, "*?, "):
+		return fmt.Errorf("%w: %.200q is not the name of one method with its type, such as Account.Deposit", ErrInvalid, method)
+	}
+	return c.conn.Require(ctx, feature.MethodFilter)
+}
+
+// CallCounts has the figures of a deployment for about the last hour. Of the time before its start, the leader knows only the calls
+// that the farm still keeps, and not their durations.
+type CallCounts struct {
+	Methods []MethodCounts // those that were called, sorted by name
+	Partial bool           // the leader is still reading its tasks, or more than 2,000 methods were called
+}
+
+// MethodCounts has the figures of one method.
+type MethodCounts struct {
+	Method        string
+	Calls         int           // calls that have succeeded or failed
+	Errors        int           // failed calls whose error was an answer to the caller
+	Failures      int           // the other failed calls, such as messages, panics and timeouts
+	Mean, Longest time.Duration // of an attempt; 0 if that is not known
+}
+
+// CountCalls returns the recent figures of the deployment with exactly this pattern. Errors include errors.ErrUnsupported if the
+// leader runs an older version of farm.
+func (c *Client) CountCalls(ctx context.Context, pattern string) (*CallCounts, error) {
+	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}})
+	if err != nil {
+		return nil, fmt.Errorf("calls of %s: %w", pattern, err)
+	}
+	counts := &CallCounts{Partial: r.GetCallCounts().GetPartial()}
+	for _, m := range r.GetCallCounts().GetMethods() {
+		counts.Methods = append(counts.Methods, MethodCounts{Method: m.Method, Calls: int(m.Calls), Errors: int(m.Errors), Failures: int(m.Failures),
+			Mean: time.Duration(m.Mean), Longest: time.Duration(m.Longest)})
+	}
+	return counts, nil
+}
