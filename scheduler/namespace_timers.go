@@ -122,8 +122,7 @@ func (s *State) remarkOnRemoval(t *TaskRecord, namespace string) {
 		return x != t && x.IsTimerOfNamespace() && !isCancelledNext
 	})
 	if len(left) > 0 {
-		t.addRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless you run "farm ns remove --cancel %[1]s"`,
-			namespace, s.timerList(t, left))
+		t.addRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless "farm task cancel" ends it`, namespace, s.timerList(t, left))
 	}
 }
 

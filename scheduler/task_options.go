@@ -273,7 +273,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	case optResumable:
 		o.resumable = readResumable(r)
 	default:
-		if !o.Timing.set(tag, r) && !o.setForPeople(tag, r) {
+		if !o.setFurther(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
 		}
 	}
@@ -293,8 +293,8 @@ func (o *TaskOptions) writeForPeople(w *optionWriter) {
 	}
 }
 
-// setForPeople decodes an option of writeForPeople, and reports whether the tag is one of those.
-func (o *TaskOptions) setForPeople(tag uint64, r *wire.Reader) bool {
+// setFurther decodes an option of writeForPeople or of Timing, and reports whether it knows the tag.
+func (o *TaskOptions) setFurther(tag uint64, r *wire.Reader) bool {
 	switch tag {
 	case optRanVersion:
 		o.ranVersion = r.Uint()
@@ -303,7 +303,7 @@ func (o *TaskOptions) setForPeople(tag uint64, r *wire.Reader) bool {
 	case optTimerRemark:
 		o.timerRemark = new(r.String())
 	default:
-		return false
+		return o.Timing.set(tag, r)
 	}
 	return true
 }

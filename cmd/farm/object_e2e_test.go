@@ -50,8 +50,8 @@ func TestToolsExplainAnObject(t *testing.T) {
 	f.expect("submit --ns order-17 --call Order.Remind", 0)
 
 	shown := f.expect("ns show order-17", 0, `"reserving"`, "remind  Order.Remind", "Order.Place v1", "Order.Reserve v1 in order-stock", "out of stock")
-	if strings.Count(shown.out, "\n") != 1 {
-		t.Errorf("standard output has more than the field: %q", shown.out)
+	if strings.Count(shown.out, "\n") != 2 {
+		t.Errorf("standard output has more than the type and its field: %q", shown.out)
 	}
 	f.expect("ns show order-stock", exitFailed, "out of stock")
 	prints("ns show -o {{.activity.timer_count}} order-17", "1\n")
