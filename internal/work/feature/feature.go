@@ -64,6 +64,8 @@ const (
 	FinalAnswers // tokens can have the role call, and no selection retries their calls
 	Services     // deployments have types and slots, switch together, and can be widened
 	MethodLists  // a caller can ask for the methods of a namespace
+	MethodFilter // nodes filter tasks by their method
+	TimerRemoval // the removal of a namespace can cancel its timers
 	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 	StepMessages // the farm knows the messages that a task has caused
 	StepUndo     // a restore can state the version that it replaces
@@ -133,6 +135,8 @@ var table = [count]struct {
 	FinalAnswers: {8, "the role call needs", ""},
 	Services:     {8, "types, slots and several or wider patterns of a deployment need", ""},
 	MethodLists:  {8, "the list of a namespace's methods needs", `use "farm submit --call"`},
+	MethodFilter: {8, "a filter by method needs", ""},
+	TimerRemoval: {8, "--cancel (DropWithTimers) needs", `use "farm task cancel --ns"`},
 	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},

@@ -91,6 +91,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read}
 	case *api.Call_ListAttempts:
 		return rule{right: read, task: op.ListAttempts.GetTask()}
+	case *api.Call_GetActivity, *api.Call_CountCalls:
+		return rule{right: read, namespace: cmp.Or(c.GetGetActivity().GetNamespace(), c.GetCountCalls().GetPattern())}
 	case *api.Call_ListMapTasks:
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
