@@ -8,7 +8,8 @@
 // In a process that no worker has started, these functions describe an empty task. There, Send, Submit and RemoveNamespace
 // panic, because nothing would happen. They do not panic in a test, and package farmtest shows what they have done.
 //
-// It has the members of package farm for cells, except Wait. Only programs have SendWith, ExactResult and RemoveNamespace.
+// It has the members of package farm for cells, except Wait. Only programs have To with its replies and named timers, SendWith,
+// ExactResult and RemoveNamespace.
 package farm
 
 import (
@@ -41,35 +42,19 @@ func Namespace() string {
 	return host.Namespace()
 }
 
-// Send sends a message from a method, and returns the ID of its task. A name such as "Strip.Edge" calls that method of this
-// program in the namespace, with the same shared files and grants. If the namespace has a deployment, the message calls the
-// deployed program instead. A name without a dot calls a function that a cell has declared there. The message leaves if the
-// sending method succeeds, and arrives exactly once.
+// Send is short for To(namespace).Send(function, args...), with a name such as "Strip.Edge". See [Message.Send].
 func Send(namespace, function string, args ...any) string {
-	if r := host.TestRecording(); r != nil {
-		return record("Send", r, description{Task: Task{Namespace: namespace, Call: function}}, args)
-	}
-	id, err := host.Current("Send").Send(namespace, function, args)
-	check("Send", err)
-	return id
+	return To(namespace).send("Send", function, args)
 }
 
-// SendWith is Send for a message with options, such as a Delay or Retries, and with needs. The task has a Namespace and a
+// SendWith is Send for a message with options and needs, like [Message.With] and [Message.Needing]. The task has a Namespace and a
 // Call, but no Inputs.
 func SendWith(t Task, n Needs, args ...any) string {
-	if r := host.TestRecording(); r != nil {
-		return record("SendWith", r, description{Task: t, Needs: n}, args)
-	}
-	id, err := host.Current("SendWith").SendWith(t.Namespace, t.Call, args, struct {
-		Task
-		Needs
-	}{t, n})
-	check("SendWith", err)
-	return id
+	return Message{task: t, needs: n}.send("SendWith", t.Call, args)
 }
 
 // RemoveNamespace removes the namespace of the running method if that method succeeds. The waiting messages that the
-// namespace has sent to itself, such as its timers, are cancelled. The other messages of the method leave as usual. A later
+// namespace has sent to itself, such as its timers and replies, are cancelled. The other messages of the method leave as usual. A later
 // call begins with zero values. It needs feature level 7.
 func RemoveNamespace() {
 	if r := host.TestRecording(); r != nil {

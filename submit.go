@@ -117,10 +117,11 @@ func SubmitWithOptions(t Task, n Needs, o Options) string {
 }
 
 func submit(function string, t Task, n Needs, o Options) string {
-	if r := host.TestRecording(); r != nil {
-		return record(function, r, description{t, n, o}, nil)
+	d := description{Task: t, Needs: n, Options: o}
+	if t.Namespace != "" && t.Source == "" {
+		d.Misfit = host.MisfitOfInputs(t.Call, t.Inputs)
 	}
-	id, err := host.Current(function).Submit(description{t, n, o})
+	id, err := host.CurrentSender(function).Submit(d)
 	check(function, err)
 	return id
 }
@@ -130,15 +131,7 @@ type description struct {
 	Task
 	Needs
 	Options
-}
-
-// record adds a task or message to the recording of a test, and returns its ID.
-func record(function string, r *host.Recording, d description, args []any) string {
-	if d.ID == "" {
-		d.ID = host.NewTestID()
-	}
-	check(function, r.Add(d, args))
-	return d.ID
+	Misfit string `json:",omitempty"` // as in protocol.Envelope
 }
 
 // check panics if a function of this package has failed.
@@ -148,7 +141,7 @@ func check(function string, err error) {
 	}
 }
 
-// Input returns the arguments of one call as JSON. It warns if that drops a field with data; SendWith keeps all fields.
+// Input returns the arguments of one call as JSON. It warns if that drops a field with data; a message keeps all fields.
 func Input(args ...any) string {
 	b, err := plainjson.Arguments(args)
 	check("Input", err)

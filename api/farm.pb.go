@@ -6636,12 +6636,15 @@ type Task struct {
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
 	LargeResult *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress    *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
-	Parent      string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
-	Imports     []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
-	RerunBy     string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
-	Blocked     bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
-	Queue       string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
+	Progress    *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                     // last progress of the running attempt
+	Parent      string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                         // task that submitted this one; empty if a client did
+	Timer       string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                          // name of a named timer
+	RepliesTo   string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"` // for a reply: its request
+	Reply       string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                          // for a request: its reply
+	Imports     []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                      // namespaces that the task uses besides its own
+	RerunBy     string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"`       // namespace that caused the newest rerun
+	Blocked     bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`                     // the task waits for a change of one of its namespaces
+	Queue       string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                          // only for tasks that a worker executes
 	Key         string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
 	Needs       []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
 	Unique      string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
@@ -6940,6 +6943,27 @@ func (x *Task) GetProgress() *Progress {
 func (x *Task) GetParent() string {
 	if x != nil {
 		return x.Parent
+	}
+	return ""
+}
+
+func (x *Task) GetTimer() string {
+	if x != nil {
+		return x.Timer
+	}
+	return ""
+}
+
+func (x *Task) GetRepliesTo() string {
+	if x != nil {
+		return x.RepliesTo
+	}
+	return ""
+}
+
+func (x *Task) GetReply() string {
+	if x != nil {
+		return x.Reply
 	}
 	return ""
 }
@@ -13544,12 +13568,16 @@ type Complete struct {
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
-	Submits     []*Submit  `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
-	Access      *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
-	Condition   *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
-	LargeResult *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
-	Usage       *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
-	Files       *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
+	Submits []*Submit `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
+	// The next three fields describe the submits of a method. They are no part of Submit, so that no client can set them.
+	Timers      []*TimerChange `protobuf:"bytes,140,rep,name=timers,proto3" json:"timers,omitempty"`   // in the order of the method; see Assign.may_tie
+	Replies     []string       `protobuf:"bytes,141,rep,name=replies,proto3" json:"replies,omitempty"` // IDs of the replies. Each runs after its request, which is an earlier submission
+	Misfits     []*Misfit      `protobuf:"bytes,142,rep,name=misfits,proto3" json:"misfits,omitempty"`
+	Access      *Access        `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
+	Condition   *Condition     `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
+	LargeResult *Manifest      `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
+	Usage       *Usage         `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
+	Files       *Manifest      `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
@@ -13682,6 +13710,27 @@ func (x *Complete) GetUntil() int64 {
 func (x *Complete) GetSubmits() []*Submit {
 	if x != nil {
 		return x.Submits
+	}
+	return nil
+}
+
+func (x *Complete) GetTimers() []*TimerChange {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Complete) GetReplies() []string {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
+func (x *Complete) GetMisfits() []*Misfit {
+	if x != nil {
+		return x.Misfits
 	}
 	return nil
 }
@@ -14788,6 +14837,9 @@ type Assign struct {
 	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
 	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
 	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
+	MayTie             bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
+	IsRequest          bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
+	RepliesTo          *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
 	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
 	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
 	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
@@ -14978,6 +15030,27 @@ func (x *Assign) GetLeft() int64 {
 func (x *Assign) GetAfter() []*Dependency {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *Assign) GetMayTie() bool {
+	if x != nil {
+		return x.MayTie
+	}
+	return false
+}
+
+func (x *Assign) GetIsRequest() bool {
+	if x != nil {
+		return x.IsRequest
+	}
+	return false
+}
+
+func (x *Assign) GetRepliesTo() *RequestEnd {
+	if x != nil {
+		return x.RepliesTo
 	}
 	return nil
 }
@@ -15235,6 +15308,174 @@ func (x *Dependency) GetEncoded() []byte {
 	return nil
 }
 
+// RequestEnd tells a reply how its request has ended.
+type RequestEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       string                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`        // ID of its task
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`            // empty after a success
+	Unanswered    bool                   `protobuf:"varint,3,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the error comes from the farm, and not from the method
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestEnd) Reset() {
+	*x = RequestEnd{}
+	mi := &file_farm_proto_msgTypes[157]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestEnd) ProtoMessage() {}
+
+func (x *RequestEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[157]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
+func (*RequestEnd) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{157}
+}
+
+func (x *RequestEnd) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *RequestEnd) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RequestEnd) GetUnanswered() bool {
+	if x != nil {
+		return x.Unanswered
+	}
+	return false
+}
+
+// TimerChange sets or cancels a named timer of the namespace in which a method runs.
+type TimerChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"` // ID of a submission in the same report; empty: cancel the timer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerChange) Reset() {
+	*x = TimerChange{}
+	mi := &file_farm_proto_msgTypes[158]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerChange) ProtoMessage() {}
+
+func (x *TimerChange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[158]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
+func (*TimerChange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{158}
+}
+
+func (x *TimerChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TimerChange) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+// Misfit is a message whose arguments do not fit the method of that name in the sender's program. The sender fails,
+// unless the namespace runs another program.
+type Misfit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Misfit) Reset() {
+	*x = Misfit{}
+	mi := &file_farm_proto_msgTypes[159]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Misfit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Misfit) ProtoMessage() {}
+
+func (x *Misfit) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[159]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
+func (*Misfit) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{159}
+}
+
+func (x *Misfit) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Misfit) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Load contains the items that the worker needs to have a version of a namespace. Without Load,
 // the attempt continues from the previous attempt in the same epoch.
 type Load struct {
@@ -15249,7 +15490,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15261,7 +15502,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15274,7 +15515,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -15314,7 +15555,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15326,7 +15567,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15339,7 +15580,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Shared) GetOwn() string {
@@ -15388,7 +15629,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15400,7 +15641,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15413,7 +15654,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -15442,7 +15683,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15454,7 +15695,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15467,7 +15708,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -15503,7 +15744,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15515,7 +15756,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15528,7 +15769,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -15565,7 +15806,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15577,7 +15818,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15590,7 +15831,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -15637,7 +15878,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15649,7 +15890,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15662,7 +15903,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Commit) GetId() string {
@@ -15705,7 +15946,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15717,7 +15958,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15730,7 +15971,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15781,7 +16022,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15793,7 +16034,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15806,7 +16047,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15848,7 +16089,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15860,7 +16101,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15873,7 +16114,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15901,7 +16142,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15913,7 +16154,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15926,7 +16167,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15959,7 +16200,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15971,7 +16212,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15984,7 +16225,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -16043,7 +16284,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16055,7 +16296,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16068,7 +16309,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -16122,7 +16363,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16134,7 +16375,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16147,7 +16388,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 type RemoveRequest struct {
@@ -16159,7 +16400,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16171,7 +16412,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16184,7 +16425,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -16205,7 +16446,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16217,7 +16458,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16230,7 +16471,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -16262,7 +16503,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16274,7 +16515,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16287,7 +16528,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 type TrustReply struct {
@@ -16299,7 +16540,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16311,7 +16552,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16324,7 +16565,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -16348,7 +16589,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16360,7 +16601,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16373,7 +16614,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Security) GetMode() string {
@@ -16426,7 +16667,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16438,7 +16679,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16451,7 +16692,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Token) GetId() string {
@@ -16557,7 +16798,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16569,7 +16810,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16582,7 +16823,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -16616,7 +16857,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16628,7 +16869,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16641,7 +16882,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -16660,7 +16901,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16672,7 +16913,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16685,7 +16926,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16704,7 +16945,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16716,7 +16957,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16729,7 +16970,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16751,7 +16992,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16763,7 +17004,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16776,7 +17017,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16803,7 +17044,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16815,7 +17056,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16828,7 +17069,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16848,7 +17089,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16860,7 +17101,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16873,7 +17114,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16892,7 +17133,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16904,7 +17145,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16917,7 +17158,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16941,7 +17182,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16953,7 +17194,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16966,7 +17207,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -17021,7 +17262,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17033,7 +17274,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17046,7 +17287,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -17065,7 +17306,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17077,7 +17318,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17090,7 +17331,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -17103,7 +17344,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17115,7 +17356,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17128,7 +17369,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -17150,7 +17391,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17162,7 +17403,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17175,7 +17416,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Enroll) GetNode() string {
@@ -17208,7 +17449,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17220,7 +17461,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17233,7 +17474,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -17246,7 +17487,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17258,7 +17499,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17271,7 +17512,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17811,7 +18052,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf8\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xc6\x11\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17849,7 +18090,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x125\n" +
 	"\flarge_result\x18\x9f\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12-\n" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
-	"\x06parent\x18( \x01(\tR\x06parent\x12\x19\n" +
+	"\x06parent\x18( \x01(\tR\x06parent\x12\x15\n" +
+	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
+	"\n" +
+	"replies_to\x18\x8d\x01 \x01(\tR\trepliesTo\x12\x15\n" +
+	"\x05reply\x18\x8e\x01 \x01(\tR\x05reply\x12\x19\n" +
 	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x1a\n" +
 	"\brerun_by\x18\x85\x02 \x01(\tR\arerunBy\x12\x19\n" +
 	"\ablocked\x18\x86\x02 \x01(\bR\ablocked\x12\x14\n" +
@@ -18490,7 +18735,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x9d\x05\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x93\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -18506,7 +18751,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12\x15\n" +
 	"\x05until\x18\x86\r \x01(\x03R\x05until\x12)\n" +
-	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
+	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12-\n" +
+	"\x06timers\x18\x8c\x01 \x03(\v2\x14.farm.v1.TimerChangeR\x06timers\x12\x19\n" +
+	"\areplies\x18\x8d\x01 \x03(\tR\areplies\x12*\n" +
+	"\amisfits\x18\x8e\x01 \x03(\v2\x0f.farm.v1.MisfitR\amisfits\x12(\n" +
 	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
@@ -18588,8 +18836,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xd0\n" +
-	"\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xbf\v\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -18611,7 +18858,12 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x98\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x12\n" +
 	"\x04last\x18P \x01(\bR\x04last\x12\x12\n" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
-	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
+	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x18\n" +
+	"\amay_tie\x18\x8c\x01 \x01(\bR\x06mayTie\x12\x1e\n" +
+	"\n" +
+	"is_request\x18\x8d\x01 \x01(\bR\tisRequest\x123\n" +
+	"\n" +
+	"replies_to\x18\x8e\x01 \x01(\v2\x13.farm.v1.RequestEndR\trepliesTo\x12\x15\n" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x11\n" +
 	"\x03now\x18\x86\r \x01(\x03R\x03now\x12\x1a\n" +
 	"\bmay_wait\x18\x87\r \x01(\bR\amayWait\x12\"\n" +
@@ -18649,7 +18901,20 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12 \n" +
 	"\vresult_type\x18\x83\x04 \x01(\tR\n" +
 	"resultType\x12\x19\n" +
-	"\aencoded\x18\xea\r \x01(\fR\aencoded\"[\n" +
+	"\aencoded\x18\xea\r \x01(\fR\aencoded\"\\\n" +
+	"\n" +
+	"RequestEnd\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\x03 \x01(\bR\n" +
+	"unanswered\"5\n" +
+	"\vTimerChange\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\">\n" +
+	"\x06Misfit\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"[\n" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
@@ -18871,7 +19136,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 201)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 204)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -19034,50 +19299,53 @@ var file_farm_proto_goTypes = []any{
 	(*Welcome)(nil),           // 158: farm.v1.Welcome
 	(*Assign)(nil),            // 159: farm.v1.Assign
 	(*Dependency)(nil),        // 160: farm.v1.Dependency
-	(*Load)(nil),              // 161: farm.v1.Load
-	(*Shared)(nil),            // 162: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 163: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 164: farm.v1.Stamp
-	(*Access)(nil),            // 165: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 166: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 167: farm.v1.Commit
-	(*ReadVariables)(nil),     // 168: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 169: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 170: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 171: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 172: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 173: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 174: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 175: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 176: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 177: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 178: farm.v1.TrustReply
-	(*Security)(nil),          // 179: farm.v1.Security
-	(*Token)(nil),             // 180: farm.v1.Token
-	(*CreateToken)(nil),       // 181: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 182: farm.v1.ListTokens
-	(*TokenList)(nil),         // 183: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 184: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 185: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 186: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 187: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 188: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 189: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 190: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 191: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 192: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 193: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 194: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 195: farm.v1.BackupData
-	nil,                       // 196: farm.v1.Work.ArgsEntry
-	nil,                       // 197: farm.v1.Work.FilesEntry
-	nil,                       // 198: farm.v1.Submit.ResourcesEntry
-	nil,                       // 199: farm.v1.JobSpec.FilesEntry
-	nil,                       // 200: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 201: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 202: farm.v1.Overview.TasksEntry
-	nil,                       // 203: farm.v1.TaskWork.FilesEntry
-	nil,                       // 204: farm.v1.Resources.CountedEntry
+	(*RequestEnd)(nil),        // 161: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 162: farm.v1.TimerChange
+	(*Misfit)(nil),            // 163: farm.v1.Misfit
+	(*Load)(nil),              // 164: farm.v1.Load
+	(*Shared)(nil),            // 165: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 166: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 167: farm.v1.Stamp
+	(*Access)(nil),            // 168: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 169: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 170: farm.v1.Commit
+	(*ReadVariables)(nil),     // 171: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 172: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 173: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 174: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 175: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 176: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 177: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 178: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 179: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 180: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 181: farm.v1.TrustReply
+	(*Security)(nil),          // 182: farm.v1.Security
+	(*Token)(nil),             // 183: farm.v1.Token
+	(*CreateToken)(nil),       // 184: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 185: farm.v1.ListTokens
+	(*TokenList)(nil),         // 186: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 187: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 188: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 189: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 190: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 191: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 192: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 193: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 194: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 195: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 196: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 197: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 198: farm.v1.BackupData
+	nil,                       // 199: farm.v1.Work.ArgsEntry
+	nil,                       // 200: farm.v1.Work.FilesEntry
+	nil,                       // 201: farm.v1.Submit.ResourcesEntry
+	nil,                       // 202: farm.v1.JobSpec.FilesEntry
+	nil,                       // 203: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 204: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 205: farm.v1.Overview.TasksEntry
+	nil,                       // 206: farm.v1.TaskWork.FilesEntry
+	nil,                       // 207: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -19104,8 +19372,8 @@ var file_farm_proto_depIdxs = []int32{
 	48,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	49,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	50,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	168, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	167, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	171, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	170, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	51,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	54,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	58,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -19133,16 +19401,16 @@ var file_farm_proto_depIdxs = []int32{
 	68,  // 50: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	69,  // 51: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	15,  // 52: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	181, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	182, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	184, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	186, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	185, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	187, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	190, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	191, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	192, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	193, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	184, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	185, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	187, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	189, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	188, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	190, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	193, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	194, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	195, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	196, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	116, // 63: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	8,   // 64: farm.v1.Reply.error:type_name -> farm.v1.Error
 	70,  // 65: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -19153,7 +19421,7 @@ var file_farm_proto_depIdxs = []int32{
 	92,  // 70: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	102, // 71: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
 	96,  // 72: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	169, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	172, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	97,  // 74: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	98,  // 75: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	99,  // 76: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -19170,20 +19438,20 @@ var file_farm_proto_depIdxs = []int32{
 	25,  // 87: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	126, // 88: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	16,  // 89: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	179, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
-	183, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	188, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	182, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
+	186, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	191, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 93: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 94: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	196, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	199, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	42,  // 96: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	197, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	200, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	79,  // 98: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	10,  // 99: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 100: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	9,   // 101: farm.v1.Submit.work:type_name -> farm.v1.Work
 	30,  // 102: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	198, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	201, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	148, // 104: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	17,  // 105: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	8,   // 106: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -19204,9 +19472,9 @@ var file_farm_proto_depIdxs = []int32{
 	146, // 121: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	53,  // 122: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	55,  // 123: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	199, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	202, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	148, // 125: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	200, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	203, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	56,  // 127: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	57,  // 128: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	57,  // 129: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -19219,7 +19487,7 @@ var file_farm_proto_depIdxs = []int32{
 	71,  // 136: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	12,  // 137: farm.v1.Task.options:type_name -> farm.v1.Submit
 	147, // 138: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	201, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	204, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	10,  // 140: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	11,  // 141: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	74,  // 142: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -19237,7 +19505,7 @@ var file_farm_proto_depIdxs = []int32{
 	70,  // 154: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	79,  // 155: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
 	40,  // 156: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	205, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	85,  // 160: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
@@ -19246,7 +19514,7 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 163: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	139, // 164: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	9,   // 165: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	203, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	206, // 166: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	148, // 167: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	93,  // 168: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	94,  // 169: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -19266,12 +19534,12 @@ var file_farm_proto_depIdxs = []int32{
 	117, // 183: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	126, // 184: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	35,  // 185: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	179, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
+	182, // 186: farm.v1.Status.security:type_name -> farm.v1.Security
 	114, // 187: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	112, // 188: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	113, // 189: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	125, // 190: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	171, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	174, // 191: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	115, // 192: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	118, // 193: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
 	138, // 194: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
@@ -19295,109 +19563,112 @@ var file_farm_proto_depIdxs = []int32{
 	143, // 212: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
 	143, // 213: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	138, // 214: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	204, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	207, // 215: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
 	2,   // 216: farm.v1.Complete.ending:type_name -> farm.v1.Ending
 	146, // 217: farm.v1.Complete.put:type_name -> farm.v1.Item
 	73,  // 218: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
 	12,  // 219: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	165, // 220: farm.v1.Complete.access:type_name -> farm.v1.Access
-	145, // 221: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	147, // 222: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	139, // 223: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	147, // 224: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	147, // 225: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	149, // 226: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	147, // 227: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	147, // 228: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	147, // 229: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	147, // 230: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	147, // 231: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 232: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 233: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 234: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	157, // 235: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	158, // 236: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	159, // 237: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	143, // 238: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	143, // 239: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	143, // 240: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	143, // 241: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	134, // 242: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	158, // 243: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 244: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	161, // 245: farm.v1.Assign.load:type_name -> farm.v1.Load
-	162, // 246: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	147, // 247: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	160, // 248: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	138, // 249: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	148, // 250: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	147, // 251: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	146, // 252: farm.v1.Load.items:type_name -> farm.v1.Item
-	163, // 253: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	143, // 254: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	164, // 255: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	146, // 256: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	164, // 257: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	166, // 258: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 259: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	146, // 260: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	165, // 261: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 262: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	164, // 263: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	164, // 264: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	170, // 265: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 266: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 267: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	171, // 268: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	171, // 269: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 270: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	180, // 271: farm.v1.Security.token:type_name -> farm.v1.Token
-	180, // 272: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	180, // 273: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	189, // 274: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 275: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 276: farm.v1.Farm.One:input_type -> farm.v1.Call
-	128, // 277: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	194, // 278: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	132, // 279: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	140, // 280: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	142, // 281: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	150, // 282: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	152, // 283: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	154, // 284: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	119, // 285: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	154, // 286: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	121, // 287: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	123, // 288: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	172, // 289: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	173, // 290: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	175, // 291: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	174, // 292: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	177, // 293: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 294: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 295: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	129, // 296: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	195, // 297: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	156, // 298: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	141, // 299: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	142, // 300: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	151, // 301: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	153, // 302: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	155, // 303: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	120, // 304: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	155, // 305: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	122, // 306: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	124, // 307: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	117, // 308: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	176, // 309: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	176, // 310: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	176, // 311: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	178, // 312: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	294, // [294:313] is the sub-list for method output_type
-	275, // [275:294] is the sub-list for method input_type
-	275, // [275:275] is the sub-list for extension type_name
-	275, // [275:275] is the sub-list for extension extendee
-	0,   // [0:275] is the sub-list for field type_name
+	162, // 220: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	163, // 221: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	168, // 222: farm.v1.Complete.access:type_name -> farm.v1.Access
+	145, // 223: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	147, // 224: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	139, // 225: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	147, // 226: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	147, // 227: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	149, // 228: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	147, // 229: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	147, // 230: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	147, // 231: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	147, // 232: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	147, // 233: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 234: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 235: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 236: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	157, // 237: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	158, // 238: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	159, // 239: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	143, // 240: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	143, // 241: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	143, // 242: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	143, // 243: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	134, // 244: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	158, // 245: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	55,  // 246: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	164, // 247: farm.v1.Assign.load:type_name -> farm.v1.Load
+	165, // 248: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	147, // 249: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	160, // 250: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	161, // 251: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	138, // 252: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	148, // 253: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	147, // 254: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	146, // 255: farm.v1.Load.items:type_name -> farm.v1.Item
+	166, // 256: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	143, // 257: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	167, // 258: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	146, // 259: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	167, // 260: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	169, // 261: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	42,  // 262: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	146, // 263: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	168, // 264: farm.v1.Commit.access:type_name -> farm.v1.Access
+	41,  // 265: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	167, // 266: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	167, // 267: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	173, // 268: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	96,  // 269: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 270: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	174, // 271: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	174, // 272: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 273: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	183, // 274: farm.v1.Security.token:type_name -> farm.v1.Token
+	183, // 275: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	183, // 276: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	192, // 277: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 278: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 279: farm.v1.Farm.One:input_type -> farm.v1.Call
+	128, // 280: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	197, // 281: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	132, // 282: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	140, // 283: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	142, // 284: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	150, // 285: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	152, // 286: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	154, // 287: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	119, // 288: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	154, // 289: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	121, // 290: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	123, // 291: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	175, // 292: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	176, // 293: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	178, // 294: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	177, // 295: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	180, // 296: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 297: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 298: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	129, // 299: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	198, // 300: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	156, // 301: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	141, // 302: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	142, // 303: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	151, // 304: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	153, // 305: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	155, // 306: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	120, // 307: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	155, // 308: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	122, // 309: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	124, // 310: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	117, // 311: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	179, // 312: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	179, // 313: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	179, // 314: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	181, // 315: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	297, // [297:316] is the sub-list for method output_type
+	278, // [278:297] is the sub-list for method input_type
+	278, // [278:278] is the sub-list for extension type_name
+	278, // [278:278] is the sub-list for extension extendee
+	0,   // [0:278] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -19522,14 +19793,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[168].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[171].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   201,
+			NumMessages:   204,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -29,6 +29,7 @@ var needed = map[string][]string{
 	"the parts of a node are packages of their own, and read the state through these names": {
 		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
+		"scheduler.Complete.Replies", "scheduler.Complete.Timers", "scheduler.TaskRecord.Ties", "scheduler.TimerChange",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
 	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},

@@ -1,10 +1,11 @@
-// Package farmtest lets a unit test call methods without a farm, and inspect their messages and timers.
+// Package farmtest lets a unit test call methods without a farm. A [Farm] keeps objects, and delivers their messages, replies
+// and timers. [Run] returns the messages of a single call, and the test decides when they arrive:
 //
 //	effects := farmtest.Run("acct-7", func() { err = account.Pay("acct-8", 30) })
 //	deposit := effects.Messages[0] // for acct-8, with the Call "Account.Deposit" and the Arguments []any{30}
 //	effects, err = deposit.Deliver(&other)
 //
-// Tests that use it can run in parallel. It has no clock, no queue and no storage: the test decides when a message arrives.
+// Tests that use it can run in parallel.
 package farmtest
 
 import (
@@ -20,7 +21,7 @@ import (
 
 // Effects are what a call has done, apart from changing fields.
 type Effects struct {
-	Messages []Message // from farm.Send, SendWith and Submit, in their order
+	Messages []Message // all messages and subtasks, in their order; only a Farm has replies
 	Removed  bool      // it has called farm.RemoveNamespace
 }
 
@@ -29,7 +30,7 @@ type Message struct {
 	farm.Task
 	farm.Needs
 	farm.Options
-	// Arguments are deep copies of the arguments of farm.Send or SendWith, with their types. A task from farm.Submit
+	// Arguments are deep copies of the arguments of a message, with their types. A task from farm.Submit
 	// has Inputs instead.
 	Arguments []any
 }
@@ -37,30 +38,39 @@ type Message struct {
 // Run calls a function as if it were a method in the namespace, and returns its effects. These include the effects of the
 // goroutines that the function starts. On a farm, they happen only if the method succeeds.
 func Run(namespace string, call func()) Effects {
+	sent, removed := record(namespace, call).Contents()
+	effects := Effects{Removed: removed}
+	for _, s := range sent {
+		effects.Messages = append(effects.Messages, messageOf(s))
+	}
+	return effects
+}
+
+func record(namespace string, call func()) *host.Recording {
 	r := &host.Recording{Namespace: namespace}
 	defer setLabels(labels())
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", namespace)))
 	recordings.Store(labels(), r)
 	defer recordings.Delete(labels())
 	call()
+	return r
+}
 
-	sent, removed := r.Contents()
-	effects := Effects{Removed: removed}
-	for _, s := range sent {
-		m := Message{Arguments: s.Arguments}
-		if err := json.Unmarshal(s.Description, &m); err != nil {
-			panic("farmtest: " + err.Error())
-		}
-		effects.Messages = append(effects.Messages, m)
+func messageOf(s host.Sent) Message {
+	m := Message{Arguments: s.Arguments}
+	if err := json.Unmarshal(s.Description, &m); err != nil {
+		panic("farmtest: " + err.Error())
 	}
-	return effects
+	m.ID = s.ID
+	return m
 }
 
 // Deliver calls the method of the message on the struct to which receiver points, in the message's namespace. It copies
 // and converts the arguments as a farm does, and ignores all options. If the arguments do not fit, or if the method returns
 // an error, Deliver returns that error and no effects. Unlike a farm, it does not restore the fields then.
 func (m Message) Deliver(receiver any) (effects Effects, err error) {
-	effects = Run(m.Namespace, func() { err = host.CallInTest(receiver, m.Call, m.Inputs, m.Arguments) })
+	call := host.TestCall{Method: m.Call, Inputs: m.Inputs, Arguments: m.Arguments}
+	effects = Run(m.Namespace, func() { _, err = call.Run(receiver) })
 	if err != nil {
 		return Effects{}, err
 	}

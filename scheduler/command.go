@@ -97,10 +97,12 @@ const (
 	cmdDrops           = 170 // Write.Drop of each write, at the end of an Access
 	cmdSetMemory       = 171
 
+	cmdTies = 187 // timers and replies, then a Complete of the type 174 or of those that can follow it
+
 	cmdDeploy           = 172
 	cmdRemoveDeployment = 173
 	cmdRemoving         = 174 // nothing, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89, 130 or 167
-	cmdNewest           = cmdRemoving
+	cmdNewest           = cmdTies
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -117,6 +119,8 @@ type Submit struct {
 	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
 	// count its inputs. Either all tasks of a job have it or none.
 	Inputs uint64
+
+	tie *tie // not encoded, see tiedSubmits
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has
@@ -203,6 +207,10 @@ type Complete struct {
 	Until int64
 	// Removes lets a method that succeeds remove its namespace. It replaces Delta, and needs the level Deployments.
 	Removes bool
+	// Timers has the changes of a method's named timers, in their order. Replies has the IDs of the Submits that are replies. Both
+	// need feature level 8, see task_ties.go.
+	Timers  []TimerChange
+	Replies []string
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -367,6 +375,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	b = c.appendTies(b)
 	if c.Removes {
 		b = append(b, cmdRemoving)
 	}
@@ -522,6 +531,9 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	if t == cmdTies {
+		return readTiedComplete(r)
+	}
 	removes := t == cmdRemoving
 	if removes {
 		t = r.Byte()
@@ -609,7 +621,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil, cmdRemoving:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil, cmdRemoving, cmdTies:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err

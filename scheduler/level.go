@@ -282,6 +282,8 @@ const (
 	singleAttempts = 8
 	// messageOrigins is the level from which a message knows the client's task that has caused it. See task_origin.go.
 	messageOrigins = 8
+	// tiedMessages is the level from which methods have named timers and replies. See task_ties.go.
+	tiedMessages = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
 )

@@ -222,7 +222,7 @@ func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) b
 	if s.Level < ownBacklogs {
 		return len(children)+namespaces > 1 && !s.nextStageHasRoom(t)
 	}
-	return s.reportAddsToBacklog(t, children, namespaces)
+	return s.reportAddsToBacklog(t, s.withoutMovedTimers(t, children), namespaces)
 }
 
 // The wait of a task whose report has outgrown the memory doubles with each attempt, because a handler repeats its effects outside farm.

@@ -52,6 +52,9 @@ func (o *TaskOptions) footprint() int {
 	if o.Requires != nil {
 		n += partMemory
 	}
+	if x := o.tie; x != nil {
+		n += partMemory + textMemory(x.timer, x.request, x.reply, x.sender)
+	}
 	if o.Fingerprint != nil {
 		n += partMemory
 	}

@@ -77,7 +77,7 @@ type note struct {
 	number  uint64 // position in its queue
 	name    string // of a task, a namespace or a pattern
 	upTo    uint64 // tasks with a higher Order have come after the event
-	state   byte   // of a task that has ended, see endState
+	state   byte   // of a task that has ended, see endState; for a cancellation see onlyTied
 	remover string // task that has removed the namespace, or empty
 }
 

@@ -16,6 +16,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.describeBlocked(t)
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
+	case t.awaiting && t.isReply():
+		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
 	case t.inBackoff(s.due()):

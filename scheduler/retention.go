@@ -74,7 +74,8 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.hasValues() || t.hasFurtherRecords() || t.isFailedMessage() {
+	hasTie := t.isTied() || t.isRequest()
+	if t.hasValues() || t.hasFurtherRecords() || t.isFailedMessage() || hasTie {
 		kind = listedLarge
 	}
 	if t.parked() {
@@ -180,7 +181,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	switch {
 	case forJob > at.now:
 		r.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
-	case at.level >= OrderedFolds && r.needed(l.id, at):
+	case at.level >= OrderedFolds && r.needed(l.id, at), l.kind == listedLarge && r.keptForReply(r.task(l.id)):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})
 	case l.kind == listedParked || l.isLarge():
 		r.expireTask(l.id, at)
@@ -271,7 +272,7 @@ const neededExtension = 60 * second
 // task is still needed, it extends the period and returns false.
 func (r *retentionStore) expireSoonest(at moment) bool {
 	k := r.kept.byExpiry[0]
-	if r.needed(k.id, at) {
+	if r.needed(k.id, at) || r.keptForReply(r.task(k.id)) {
 		r.kept.extend(k, max(k.until, at.now)+neededExtension)
 		return false
 	}
@@ -307,6 +308,7 @@ func (r *retentionStore) removeFinished(id string) *TaskRecord {
 // releaseFinished removes the body, history, checkpoints, attachments and output files of a removed task.
 func (r *retentionStore) releaseFinished(t *TaskRecord, at moment) {
 	t.deleteFurtherRecords(r.rec)
+	tieRecords{r.rec}.release(t)
 	r.checkpoints.remove(t.ID)
 	r.blobs.releaseTask(t, at.now)
 	r.blobs.files.release(t.OutputFiles(), 0)

@@ -7,7 +7,7 @@ import (
 )
 
 // An error that a deployed method returns to a client is the answer to that client. The task fails, but nobody has to repair
-// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask, of a schedule's task
+// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask without a reply, of a schedule's task
 // or of a call with a later start, so these errors are ordinary failures.
 
 // noteLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries overwrite NotBefore, so that
@@ -26,6 +26,14 @@ func (t *TaskRecord) isDeployedRequest() bool {
 
 // Answered reports whether the newest failure of a task is an answer.
 func (t *TaskRecord) Answered() bool {
+	if t.isRequest() { // see task_reply.go
+		return t.State == Failed && t.tie().replied
+	}
+	return t.returnedError()
+}
+
+// returnedError reports whether the newest cause of a task is an error that its method has returned to a listener.
+func (t *TaskRecord) returnedError() bool {
 	if len(t.Causes) == 0 {
 		return false
 	}
@@ -35,7 +43,9 @@ func (t *TaskRecord) Answered() bool {
 
 // isAnswer reports whether a cause of an attempt of the task is an answer.
 func (t *TaskRecord) isAnswer(cause string) bool {
-	return t.isDeployedRequest() && !t.Options.startsLate && strings.HasPrefix(cause, kinds.ReturnedError+": ")
+	clientListens := t.isDeployedRequest() && !t.Options.startsLate
+	hasListener := clientListens || t.isRequest()
+	return hasListener && strings.HasPrefix(cause, kinds.ReturnedError+": ")
 }
 
 // isScheduledID reports whether an ID has the form of a result of TickID or RunID.

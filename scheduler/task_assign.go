@@ -193,6 +193,9 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	if s.Level < Transactions {
 		return true
 	}
+	if t.isNamedTimer() { // a task before it can still replace it
+		return false
+	}
 	woken := t.Options != nil && t.Options.Sharing != nil
 	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.inBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)
 }

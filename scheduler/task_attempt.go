@@ -112,7 +112,11 @@ func (s *State) outputsAllowed(t *TaskRecord, c *Complete, rerun bool) (children
 	if r.Code != OK || !succeeds {
 		return nil, r
 	}
-	children, r = s.submitsAllowed(t, c.Submits)
+	submits, r := s.tiedSubmits(t, c)
+	if r.Code != OK {
+		return nil, r
+	}
+	children, r = s.submitsAllowed(t, submits)
 	return children, firstRefusal(r, s.memoryForOrdered(t, c, children))
 }
 
@@ -132,9 +136,11 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		}
 		s.noteDuplicates(t, c.Submits, children)
 		s.noteEndedSubtasks(t, c.Submits, children)
+		replaced := s.recordTies(t, c)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.subtaskToken())
 		}
+		s.cancelReplaced(t, replaced)
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
 			t.Options.Fingerprint = nil
 		}

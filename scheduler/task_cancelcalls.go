@@ -16,6 +16,9 @@ func (n *note) cancels(t *TaskRecord) bool {
 	if t.Order > n.upTo || !t.callsMethod() || !matches(n.name, t.Namespace) {
 		return false
 	}
+	if n.state == onlyTied {
+		return t.isTied()
+	}
 	return n.remover == "" || t.Options.ownMessage
 }
 

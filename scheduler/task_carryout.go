@@ -12,6 +12,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 	r := Result{Code: OK}
 	switch t.Kind {
 	case Drop:
+		s.endTies(n.Name, t)
 		s.clearNamespace(n)
 	case Commit:
 		r = s.commit(t)

@@ -299,6 +299,10 @@ func (s *State) updateDependents(end note) {
 	}
 	for _, t := range s.dependencies.take(end) {
 		s.spend(informing, t)
+		if t.isReply() && !s.hasOutcomeFor(t) {
+			s.dependencies.waitAgain(t)
+			continue
+		}
 		o := t.Options
 		ended := []byte(o.endStates)
 		ended[slices.Index(o.After, end.name)] = end.state

@@ -118,6 +118,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		Retries: c.Retries, Priority: c.Priority, By: by}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
+		t.Options.tie = c.tie
 	}
 	if c.Delay > 0 {
 		t.NotBefore = s.Clock + c.Delay
@@ -310,6 +311,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.blobs.chunks.pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	t.recallCauses() // the clients that wait for the task read it without the lock
+	s.noteReplied(t)
 	s.memory.count(t)
 	switch st {
 	case Succeeded:

@@ -51,6 +51,7 @@ func (s *State) ownRemovalAllowed(c *Complete, n *NamespaceRecord) Result {
 // removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages that the namespace has sent to
 // itself. The other tasks continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) removeOwnNamespace(t *TaskRecord) {
+	s.ties().clear(t.Namespace) // their live tasks are among its own messages
 	n := s.namespaces.get(t.Namespace)
 	if n == nil { // it has never had an item, and no task waits there
 		return

@@ -58,6 +58,7 @@ type TaskOptions struct {
 	setbacks       *setbacks       // nil unless attempts of the live task have failed
 	resumable      *resumable      // see worker_return.go
 	race           *race           // see task_second.go
+	tie            *tie            // see task_ties.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined       *confinement    // see access_confinement.go
 	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
@@ -88,6 +89,7 @@ const (
 	optStartsLate  = 197
 	optOrigin      = 198
 	optExpired     = 199
+	optTie         = 200
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -194,6 +196,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.expiredMessage {
 		w.put(optExpired, nil)
 	}
+	if o.tie != nil {
+		w.put(optTie, o.tie.append(w.room[:0]))
+	}
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
@@ -245,6 +250,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.confined = readConfinement(r)
 	case optDuplicates:
 		o.duplicates = new(readStrings(r))
+	case optTie:
+		o.tie = readTie(r)
 	case optRace:
 		o.race = readRace(r)
 	case optSingledOut:

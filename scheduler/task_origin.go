@@ -23,6 +23,9 @@ func (t *TaskRecord) Origin() string {
 
 // noteOrigin gives a new subtask its origin. Work that touches no namespace needs none.
 func (s *State) noteOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
+	if t.isTied() { // a reply gets its origin in noteReplied
+		return
+	}
 	origin := parent.Origin()
 	usesNamespace := parent.Namespace != "" || t.Namespace != ""
 	if parent.Parent == "" && parent.Job == "" && usesNamespace {
@@ -48,7 +51,8 @@ func (l *liveList) countMessage(t *TaskRecord, by int) {
 }
 
 func (t *TaskRecord) isFailedMessage() bool {
-	return t.Origin() != "" && (t.State == Failed || t.State == Cancelled)
+	hasFailed := t.State == Failed || t.State == Cancelled
+	return t.Origin() != "" && hasFailed && !t.tie().replied
 }
 
 func failuresFrom(origin string) string  { return "go/" + origin + " " }

@@ -110,7 +110,7 @@ func (t *TaskRecord) options() *TaskOptions {
 // retryAllowed checks whether a finished task can become live again. It updates the stored
 // states of the task's dependencies.
 func (s *State) retryAllowed(t *TaskRecord) Result {
-	if r := s.roomFor(t.Namespace); r.Code != OK {
+	if r := firstRefusal(s.tieAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != OK {
 		return r
 	}
 	if t.Options != nil {
@@ -212,11 +212,16 @@ func (s *State) discard(c *RemoveTask) Result {
 		return stillNeeded(t)
 	case t.State != Failed && t.State != Cancelled && t.OutputFiles() == nil:
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
+	case s.retention.keptForReply(t):
+		return neededByReply(t)
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
 	s.retention.removeRetained(t)
 	s.retention.releaseFinished(t, s.moment())
+	if t.isRequest() { // its reply has waited for a repair
+		s.dependencies.end(t)
+	}
 	return Result{Code: OK, Order: t.Order}
 }
 
@@ -231,6 +236,8 @@ func (s *State) purge(c *PurgeTask) Result {
 		return refuse(Conflict, "task %s is %s: only finished tasks can be removed", c.ID, t.State)
 	case t.State != Succeeded:
 		return s.discard(&RemoveTask{ID: c.ID})
+	case s.retention.keptForReply(t):
+		return neededByReply(t)
 	case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):
 		return stillNeeded(t)
 	}

@@ -89,12 +89,16 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
+	warnings, err := c.checkMessages(ctx, d.Program, program)
+	if err != nil {
+		return nil, err
+	}
 	description, err := c.describe(ctx, program, parcels)
 	if err != nil {
 		return nil, err
 	}
 	next := &api.Deployment{Pattern: d.Pattern, Source: description.Package, Program: program, Methods: deploycheck.Methods(description)}
-	return c.switchTo(ctx, version{Deployment: next, description: description, parcels: parcels}, d.Force)
+	return c.switchTo(ctx, version{Deployment: next, description: description, parcels: parcels, warnings: warnings}, d.Force)
 }
 
 // deployedProgram returns the program of a deployment as a call of its methods would bring it.
@@ -189,6 +193,7 @@ type version struct {
 	*api.Deployment
 	description *schema.Description
 	parcels     []*cargo.Parcel
+	warnings    []string // about its source
 }
 
 // switchTo checks a version against the present one, and deploys it. The farm refuses it if the present version has
@@ -231,6 +236,7 @@ func (c *Client) replace(ctx context.Context, present *api.Deployment, next vers
 	if present == nil {
 		v.Warnings = append(v.Warnings, c.uncheckedWarning(ctx, next.Pattern)...)
 	}
+	v.Warnings = append(v.Warnings, next.warnings...)
 	next.Description = stored
 	msg := &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: v.Changed}
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}

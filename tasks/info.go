@@ -348,6 +348,10 @@ type Info struct {
 
 	By string // ID of the token whose rights the task has; empty in an open farm
 
+	Timer     string // name of a named timer, see farm.Message.Named
+	RepliesTo string // for a reply: the ID of its request, see farm.Message.Reply
+	Reply     string // for a request: the ID of its reply
+
 	// CheckpointBytes is the size of the task's checkpoint, or of those of all its inputs together.
 	// CheckpointSaved is the time of the newest one. Only Get sets them.
 	CheckpointBytes int64
@@ -436,6 +440,7 @@ func newInfo(t *api.Task) *Info {
 	i.Slow = slowSteps(t)
 	i.ReusedFrom = t.GetReusedFrom()
 	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
+	i.Timer, i.RepliesTo, i.Reply = t.GetTimer(), t.GetRepliesTo(), t.GetReply()
 	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())
 	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	if t.GetReusedFrom() == "" { // otherwise the change belongs to the earlier job

@@ -53,6 +53,7 @@ func New(cfg Setup) (*Worker, error) {
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
 		c.Has = kinds.WithLevel(c.Has, feature.LargeMessages.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.Deployments.Level())
+		c.Has = kinds.WithLevel(c.Has, feature.Replies.Level())
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}

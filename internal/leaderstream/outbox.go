@@ -300,6 +300,9 @@ func reportSize(c *api.Complete) int {
 	for _, k := range c.Delete {
 		n += len(k) + 4
 	}
+	if len(c.Timers)+len(c.Replies)+len(c.Misfits) > 0 {
+		n += proto.Size(&api.Complete{Timers: c.Timers, Replies: c.Replies, Misfits: c.Misfits})
+	}
 	for _, s := range c.Submits {
 		n += proto.Size(s) + 4
 	}

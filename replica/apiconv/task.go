@@ -175,6 +175,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
 	v.ReusedFrom = t.ReusedFrom()
+	v.Timer, v.RepliesTo, v.Reply = t.Ties()
 	v.DuplicateSubtasks = t.DuplicateSubtasks()
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked

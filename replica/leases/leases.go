@@ -415,6 +415,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 		}
 	}
 	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
+	copyTies(cmd, c)
 	return cmd, nil
 }
 

@@ -11,6 +11,7 @@ import (
 // addMethod completes the assignment of a task that calls a method.
 func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 	a.MayRemove = s.Level >= scheduler.Deployments
+	addTies(s, t, a)
 	d := t.Deployment()
 	if d == nil {
 		a.OtherCode = s.OtherCode(t)

@@ -68,7 +68,7 @@ func (a *Account) Pay(to string, cents int) error {
 		return errors.New("an account cannot pay itself")
 	}
 	a.Money -= cents
-	farm.Send(to, "Account.Deposit", cents)
+	farm.To(to).Send((*Account).Deposit, cents)
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (a *Account) EndMonth() error {
 }
 
 func setTimer() {
-	farm.SendWith(farm.Task{Namespace: farm.Namespace(), Call: "Account.EndMonth", Delay: Month}, farm.Needs{})
+	farm.To(farm.Namespace()).Named("bill").After(Month).Send((*Account).EndMonth)
 }
 
 // Close pays the balance to another account, and removes this account with its timer. A later deposit opens a new account.

@@ -43,7 +43,7 @@ var textExceptions = map[string]string{
 	// These functions read a format, and not words.
 	"internal/front/assist.annotate": "TaskError.Message promises positions as LINE:COLUMN",
 	"dashboard.markSource":           "TaskError.Message promises positions as LINE:COLUMN",
-	"scheduler.Answered":             "the scheduler reads the kind in its own record, and imports only pure packages",
+	"scheduler.returnedError":        "the scheduler reads the kind in its own record, and imports only pure packages",
 	"scheduler.isAnswer":             "the scheduler reads the kind in a report, and imports only pure packages",
 	"scheduler.Refusal":              "the scheduler reads the code in its own record, and imports only pure packages",
 	"scheduler.Verdict":              "the scheduler reads the kind in its own record, and imports only pure packages",

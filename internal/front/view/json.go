@@ -21,6 +21,9 @@ type TaskJSON struct {
 	Namespace string            `json:"namespace,omitempty" about:"its namespace; none for a private task"`
 	Job       string            `json:"job,omitempty" about:"its job"`
 	Parent    string            `json:"parent,omitempty" about:"task that submitted it; none if a client did"`
+	Timer     string            `json:"timer,omitempty" about:"name of a named timer"`
+	RepliesTo string            `json:"replies_to,omitempty" about:"for a reply: its request"`
+	Reply     string            `json:"reply,omitempty" about:"for a request: its reply"`
 	Imports   []string          `json:"imports,omitempty" about:"namespaces that it uses besides its own"`
 	RerunBy   string            `json:"rerun_by,omitempty" about:"namespace that caused its newest rerun"`
 	Blocked   bool              `json:"blocked,omitempty" about:"whether it waits in farm.Wait"`
@@ -97,6 +100,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.ReusedFrom = i.ReusedFrom
+	t.Timer, t.RepliesTo, t.Reply = i.Timer, i.RepliesTo, i.Reply
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice
 	for _, step := range i.Slow {

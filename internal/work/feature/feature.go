@@ -61,6 +61,7 @@ const (
 
 	Portions     // the scheduler itself spreads a large change over several log entries
 	OwnBacklogs  // full memory stops only the work that adds to a backlog
+	Replies      // methods have replies and named timers
 	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 	StepMessages // the farm knows the messages that a task has caused
 	StepUndo     // a restore can state the version that it replaces
@@ -127,6 +128,7 @@ var table = [count]struct {
 
 	Portions:     {level: 8},
 	OwnBacklogs:  {level: 8},
+	Replies:      {8, "replies and named timers need", ""},
 	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},

@@ -36,6 +36,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Removes && x.d.store.Level() < scheduler.Deployments { // older nodes could not read the command
 		c = leases.FailedReport(c, "invalid", feature.Deployments.Refusal())
 	}
+	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil

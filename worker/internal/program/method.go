@@ -80,6 +80,7 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.identity.deployment = x.attempt.Assign.Deployment
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: x.attempt.Assign.MayRemove}
 	x.request.Method.MayRenumber = x.attempt.Assign.MayRenumber
+	describeTies(x.request.Method, x.attempt.Assign)
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
 		x.method.arguments, x.attached.Input = x.attached.Input, nil
@@ -129,6 +130,8 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 	case t == protocol.FrameRemove && c.request.Method.MayRemove:
 		c.method.removes = true
 		return nil
+	case t == protocol.FrameCancelTimer:
+		return c.cancelTimer(body)
 	case t == protocol.FramePhase:
 		return c.enterPhase(body)
 	case t == protocol.FrameStore:
@@ -194,7 +197,7 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 	m := c.method
 	m.succeeded = resp.Results[0].Error == ""
 	m.removes = m.removes && m.succeeded
-	if resp.Answer && c.request.Method.Object != 0 {
+	if resp.Answer && c.request.Method.Answers() {
 		m.answer = text.Valid(resp.Results[0].Error)
 	}
 	hasBound, stores := c.request.Method.Current || m.binds > 0, m.succeeded && !m.removes
@@ -258,6 +261,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	if c.Ending == api.Ending_SUCCESS {
 		report.Chunks = append(report.Chunks, arguments...)
 		c.Removes = x.method.removes
+		x.subtasks.addTo(c)
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}

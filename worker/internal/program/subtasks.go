@@ -36,6 +36,7 @@ const maxMessageBytes = 256 << 20
 type description struct {
 	subtask.Task
 	protocol.Unsendable
+	protocol.Envelope
 }
 
 // subtasks are the tasks that an attempt has submitted.
@@ -45,6 +46,7 @@ type subtasks struct {
 	bytes         int
 	argumentBytes int           // of the messages
 	checking      time.Duration // that the checks of their source have taken
+	ties
 }
 
 // fromOthersThan reports whether an input that has not failed has submitted a task.
@@ -84,7 +86,7 @@ func (x *execution) submit(body []byte) (string, error) {
 	case d.Reason != "":
 		return refuse(errors.New(d.Reason))
 	}
-	return x.accept(&d.Task, int(input))
+	return x.accept(&d.Task, d.Envelope, int(input))
 }
 
 // send is submit for a message.
@@ -116,23 +118,24 @@ func (x *execution) send(body []byte) (string, error) {
 		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
 	default:
 		t.Inputs = make([]string, count)
-		if err = addOptions(&t, options); err == nil {
-			return x.accept(&t, 0)
+		var envelope protocol.Envelope
+		if err = addOptions(&t, &envelope, options); err == nil {
+			return x.accept(&t, envelope, 0)
 		}
 	}
 	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 }
 
-// addOptions gives a message the options in the description of a task, which can be empty.
-func addOptions(message *subtask.Task, description []byte) error {
+// addOptions gives a message the options and the envelope in the description of a task, which can be empty.
+func addOptions(message *subtask.Task, envelope *protocol.Envelope, options []byte) error {
 	switch {
-	case len(description) == 0:
+	case len(options) == 0:
 		return nil
-	case len(description) > maxSubmitFrame:
+	case len(options) > maxSubmitFrame:
 		return subtask.TooLarge(0)
 	}
-	var t subtask.Task
-	if err := json.Unmarshal(description, &t); err != nil {
+	var t description
+	if err := json.Unmarshal(options, &t); err != nil {
 		return err
 	}
 	hasWork := t.Source+t.Engine+t.Handler+t.Input != "" || len(t.Inputs)+len(t.Files) > 0
@@ -140,6 +143,7 @@ func addOptions(message *subtask.Task, description []byte) error {
 		return errors.New("a message has arguments, but no Source, Engine, Handler, Input, Inputs, Files or InJob")
 	}
 	message.ID, message.Args, message.Values = t.ID, t.Args, t.Values
+	*envelope = t.Envelope
 	return nil
 }
 
@@ -151,7 +155,7 @@ func sizeOf(arguments [][]byte) (size int) {
 }
 
 // accept checks a subtask of an input, adds it, and returns its ID.
-func (x *execution) accept(t *subtask.Task, input int) (string, error) {
+func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input int) (string, error) {
 	s := &x.subtasks
 	var request *api.Submit
 	var total int
@@ -177,7 +181,7 @@ func (x *execution) accept(t *subtask.Task, input int) (string, error) {
 	}
 	request.Id = accepted.ID
 	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, input), total
-	return request.Id, nil
+	return request.Id, x.noteEnvelope(request, envelope)
 }
 
 // addProgram makes a subtask a call of the attempt's program, with the same shared files and grants.

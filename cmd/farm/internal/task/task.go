@@ -140,6 +140,9 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	line("namespace", i.Namespace)
 	line("job", i.Job)
 	line("parent", i.Parent)
+	line("timer", i.Timer)
+	line("replies to", i.RepliesTo)
+	line("reply", i.Reply)
 	for _, id := range slices.Sorted(maps.Keys(i.DuplicateSubtasks)) {
 		line("duplicate", fmt.Sprintf("no subtask %s, because task %s had the unique key", id, i.DuplicateSubtasks[id]))
 	}

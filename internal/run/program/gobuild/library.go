@@ -132,7 +132,7 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 // forwardingFile is the name of the file with the result of forwardingSource.
 const forwardingFile = "farm.go"
 
-// forwardingSource returns a package farm that forwards to the runtime's functions and types.
+// forwardingSource returns a package farm that forwards to the runtime's functions, variables and types.
 func forwardingSource(importPath string) ([]byte, error) {
 	files, err := runtimesrc.Files(importPath)
 	if err != nil {
@@ -155,10 +155,18 @@ func forwardingSource(importPath string) ([]byte, error) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
-				forward(token.VAR, n.Name)
+				if n.Recv == nil {
+					forward(token.VAR, n.Name)
+				}
 				return false
+			case *ast.ValueSpec:
+				forward(token.VAR, n.Names[0])
 			case *ast.TypeSpec:
-				forward(token.TYPE, n.Name)
+				if n.TypeParams == nil {
+					forward(token.TYPE, n.Name)
+				} else {
+					code = fmt.Appendf(code, "\ntype %s[T any] = runtime.%[1]s[T]\n", n.Name)
+				}
 			}
 			return true
 		})

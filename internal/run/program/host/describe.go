@@ -49,8 +49,11 @@ func Describe() schema.Description {
 }
 
 // parametersOf returns the types of the arguments that a call of a method has.
-func parametersOf(method string) []reflect.Type {
-	list := slices.Collect(reflect.TypeOf(methods[method]).Ins())[1:]
+func parametersOf(method string) []reflect.Type { return parametersIn(reflect.TypeOf(methods[method])) }
+
+// parametersIn is parametersOf for the type of a method expression.
+func parametersIn(method reflect.Type) []reflect.Type {
+	list := slices.Collect(method.Ins())[1:]
 	if len(list) > 0 && list[0] == contextType {
 		return list[1:]
 	}

@@ -1,9 +1,11 @@
 package host
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
@@ -11,36 +13,100 @@ import (
 	"farm/namespace/value"
 )
 
-// SendWith is like Send for a message with options, which the description of a task has.
-func (t *Task) SendWith(namespace, function string, args []any, description any) (string, error) {
-	if worker != nil && !setting.ExactReplies {
+// Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the new task.
+type Sender interface {
+	Submit(description any) (string, error)
+	Send(Letter) (string, error)
+	CancelTimer(name string) error
+}
+
+// CurrentSender returns the recording of a test, or else the result of Current.
+func CurrentSender(function string) Sender {
+	if r := TestRecording(); r != nil {
+		return r
+	}
+	return Current(function)
+}
+
+// Send passes a message to the worker, and then its reply.
+func (t *Task) Send(l Letter) (string, error) {
+	if err := t.maySend(l.Timer != "" || l.Reply != nil); err != nil {
+		return "", err
+	}
+	call, reply, err := l.encode()
+	if err != nil {
+		return "", err
+	}
+	if l.Reply != nil && !t.hasMethod(reply.name) {
+		return "", fmt.Errorf("a reply goes to its sender, but %s is no method of the struct that has %s", reply.name, t.Call)
+	}
+	id, err := t.post(l.Namespace, call, l.Options, protocol.Envelope{Timer: l.Timer, Misfit: call.misfit})
+	if err != nil || l.Reply == nil {
+		return id, err
+	}
+	afterRequest := map[string]any{"After": []string{id}, "AfterWhen": "finished"}
+	_, err = t.post(t.Method.Namespace, reply, afterRequest, protocol.Envelope{IsReply: true})
+	return id, err
+}
+
+// hasMethod reports whether the receiver of the running method has a method with a name such as "Order.Paid".
+func (t *Task) hasMethod(name string) bool {
+	receiver, _, _ := strings.Cut(t.Call, ".")
+	return methods[name] != nil && strings.HasPrefix(name, receiver+".")
+}
+
+// CancelTimer lets the commit of the running method end a named timer.
+func (t *Task) CancelTimer(name string) error {
+	if err := t.maySend(true); err != nil {
+		return err
+	}
+	_, err := t.call(protocol.FrameCancelTimer, []byte(name))
+	return err
+}
+
+// maySend returns an error unless the task can send a message. A tied message is a request or a named timer.
+func (t *Task) maySend(isTied bool) error {
+	switch {
+	case worker == nil:
+		return errors.New("no worker has started this process, so the message would be lost: call the method through farm, as with tasks.Method")
+	case t.Method == nil:
+		return errors.New("only a method that runs in a namespace can send messages: use farm.Submit")
+	case isTied && !t.Method.MayTie:
+		return errors.New("this worker or the farm runs an older version, which has no replies and named timers: upgrade all nodes and workers")
+	}
+	return nil
+}
+
+// post sends one FrameSend, and returns the ID of its task. The options can be nil.
+func (t *Task) post(namespace string, call encodedCall, options any, envelope protocol.Envelope) (string, error) {
+	if options != nil && !setting.ExactReplies {
 		return "", errors.New("this worker runs an older version of farm, whose messages have no options: upgrade it")
 	}
-	options, err := encodeTask(description)
-	if err != nil {
-		return "", err
+	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
+	hasJSON := options != nil || envelope != protocol.Envelope{}
+	if hasJSON && setting.ExactReplies {
+		text, err := encodeWith(options, envelope)
+		if err != nil {
+			return "", err
+		}
+		data = wire.AppendBytes(data, text)
 	}
-	message, err := t.encodeMessage(namespace, function, args)
-	if err != nil {
-		return "", err
-	}
-	id, err := t.call(protocol.FrameSend, wire.AppendBytes(message, options))
+	id, err := t.call(protocol.FrameSend, data)
 	return string(id), err
 }
 
-// encodeMessage returns the data of FrameSend without options.
-func (t *Task) encodeMessage(namespace, function string, args []any) ([]byte, error) {
-	switch {
-	case worker == nil:
-		return nil, errors.New("no worker has started this process, so the message would be lost: call the method through farm, as with tasks.Method")
-	case t.Method == nil:
-		return nil, errors.New("only a method that runs in a namespace can send messages: use farm.Submit")
+// encodeWith is encodeTask with the further fields of a struct, which replace those of the same name. The description can be nil.
+func encodeWith(description, further any) ([]byte, error) {
+	more, err := json.Marshal(further)
+	if err != nil || description == nil {
+		return more, err
 	}
-	encoded, err := encodeArguments(args)
-	if err != nil {
-		return nil, err
+	text, err := encodeTask(description)
+	if err != nil || string(more) == "{}" {
+		return text, err
 	}
-	return frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), function), encoded), nil
+	text[len(text)-1] = ',' // joins the two objects
+	return append(text, more[1:]...), nil
 }
 
 // encodeArguments encodes the arguments of a message exactly.

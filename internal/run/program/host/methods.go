@@ -73,7 +73,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	} else {
 		r = c.invoke()
 	}
-	resp.Answer = req.Method.Object != 0 && (misfit != nil || c.returnedError)
+	resp.Answer = req.Method.Answers() && (misfit != nil || c.returnedError)
 	quiet := s.goroutines.awaitEnd()
 	resp.Lingering = req.Method.Object != 0 && !quiet
 	switch {
@@ -146,8 +146,21 @@ func (g *goroutines) awaitEnd() bool {
 	return !g.lingering
 }
 
-// setMethodArgs sets the parameters of a method from its input, or from its encoded arguments.
+// setMethodArgs sets all parameters of a method.
 func (c *caller) setMethodArgs(req *protocol.Request) error {
+	end := req.Method.RepliesTo
+	reply, err := c.takeReply(end.Request != "")
+	if reply.IsValid() {
+		err = setReply(reply, end, req.After[end.Request])
+	}
+	if err != nil {
+		return err
+	}
+	return c.setOwnArgs(req)
+}
+
+// setOwnArgs sets the parameters that the caller has chosen, from its input or from its encoded arguments.
+func (c *caller) setOwnArgs(req *protocol.Request) error {
 	if len(req.Inputs) > 0 && len(c.args) > 0 {
 		return c.setArgs(req.Inputs[0])
 	}
@@ -189,16 +202,6 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	r := encode(v, false)
 	r.Encoded = encoded
 	return r
-}
-
-// Send passes a message to the worker, and returns the ID of its task.
-func (t *Task) Send(namespace, function string, args []any) (string, error) {
-	message, err := t.encodeMessage(namespace, function, args)
-	if err != nil {
-		return "", err
-	}
-	id, err := t.call(protocol.FrameSend, message)
-	return string(id), err
 }
 
 // Namespace returns the namespace of the running method, or "".

@@ -1,15 +1,16 @@
 package host
 
 import (
-	"context"
+	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"reflect"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 
-	"farm/internal/run/program/protocol"
+	"farm/internal/work/names"
 	"farm/namespace/value"
 )
 
@@ -21,6 +22,7 @@ type Recording struct {
 
 	mu      sync.Mutex // the method can have goroutines
 	sent    []Sent
+	ended   []string // names of the timers that it has replaced or cancelled
 	removed bool
 }
 
@@ -28,6 +30,9 @@ type Recording struct {
 type Sent struct {
 	Description []byte // JSON, as for a worker
 	Arguments   []any
+	ID          string
+	Timer       string
+	Reply       *Call // with the name of its method
 }
 
 // FindRecording returns the recording of the calling goroutine, or nil. Package farmtest sets it, if the process has that package.
@@ -50,34 +55,87 @@ func TestRecording() *Recording {
 
 var lastTestID atomic.Uint64
 
-// NewTestID returns the ID for a recorded task.
-func NewTestID() string { return fmt.Sprint("test/", lastTestID.Add(1)) }
-
-// Add records a task or message with copies of its arguments. It refuses the data that could not travel to a worker.
-func (r *Recording) Add(description any, args []any) error {
+// Submit records a task.
+func (r *Recording) Submit(description any) (string, error) {
 	text, err := encodeTask(description)
 	if err != nil {
-		return err
+		return "", err
 	}
-	encoded, err := encodeArguments(args)
+	return r.add(Sent{Description: text})
+}
+
+// Send records a message with copies of its arguments. It refuses the data that could not travel to a worker.
+func (r *Recording) Send(l Letter) (string, error) {
+	call, reply, err := l.encode()
 	if err != nil {
-		return err
+		return "", err
 	}
-	s := Sent{Description: text}
+	s := Sent{Timer: l.Timer}
+	if s.Description, err = encodeWith(l.Options, struct{ Namespace, Call string }{l.Namespace, call.name}); err != nil {
+		return "", err
+	}
+	if s.Arguments, err = copyArguments(l.Arguments, call.arguments); err != nil {
+		return "", err
+	}
+	if l.Reply != nil {
+		s.Reply = &Call{Method: reply.name}
+		if s.Reply.Arguments, err = copyArguments(l.Reply.Arguments, reply.arguments); err != nil {
+			return "", err
+		}
+	}
+	if l.Timer != "" {
+		if err := r.CancelTimer(l.Timer); err != nil {
+			return "", err
+		}
+	}
+	return r.add(s)
+}
+
+// add records a task, and gives it an ID unless its description has one.
+func (r *Recording) add(s Sent) (string, error) {
+	var chosen struct{ ID string }
+	if err := json.Unmarshal(s.Description, &chosen); err != nil {
+		return "", err
+	}
+	s.ID = cmp.Or(chosen.ID, fmt.Sprint("test/", lastTestID.Add(1)))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sent = append(r.sent, s)
+	return s.ID, nil
+}
+
+// copyArguments decodes arguments with their original types.
+func copyArguments(args []any, encoded [][]byte) (copies []any, err error) {
 	for i, arg := range args {
 		if arg != nil {
 			to := reflect.New(reflect.TypeOf(arg)).Elem()
 			if err := value.Exact.Decode(value.Codec{}, encoded[i], 0, value.Root{Value: to}); err != nil {
-				return fmt.Errorf("argument %d: %w", i+1, err)
+				return nil, fmt.Errorf("argument %d: %w", i+1, err)
 			}
 			arg = to.Interface()
 		}
-		s.Arguments = append(s.Arguments, arg)
+		copies = append(copies, arg)
+	}
+	return copies, nil
+}
+
+// CancelTimer records the end of a named timer.
+func (r *Recording) CancelTimer(name string) error {
+	if err := names.ID.Check("name of a timer", name); err != nil {
+		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sent = append(r.sent, s)
+	r.ended = append(r.ended, name)
+	r.sent = slices.DeleteFunc(r.sent, func(s Sent) bool { return s.Timer == name })
 	return nil
+}
+
+// EndsTimer reports whether the method has replaced or cancelled the earlier timer with a name.
+func (r *Recording) EndsTimer(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Contains(r.ended, name)
 }
 
 // RemoveNamespace records the removal of the namespace.
@@ -92,44 +150,4 @@ func (r *Recording) Contents() (sent []Sent, removed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.sent, r.removed
-}
-
-// CallInTest calls a method of the value to which receiver points, with the arguments that a worker would give it for a
-// message, or for inputs in JSON. It returns the method's own error.
-func CallInTest(receiver any, call string, inputs []string, args []any) error {
-	v := reflect.ValueOf(receiver)
-	if v.Kind() != reflect.Pointer || v.IsNil() {
-		return fmt.Errorf("the receiver of %s must be a pointer to a struct, not %T", call, receiver)
-	}
-	name, isOwn := strings.CutPrefix(call, v.Type().Elem().Name()+".")
-	method := v.MethodByName(name)
-	if !isOwn || !method.IsValid() {
-		return fmt.Errorf("%q is not a method of %T", call, receiver)
-	}
-	encoded, err := encodeArguments(args)
-	if err != nil {
-		return err
-	}
-	req := &protocol.Request{Call: call, Strict: true, Method: &protocol.Method{Arguments: encoded}}
-	for _, input := range inputs {
-		req.Inputs = append(req.Inputs, []byte(input))
-	}
-	c, err := callerOf(method, nil, req)
-	if err == nil {
-		err = c.setMethodArgs(req)
-	}
-	if err != nil {
-		return fmt.Errorf("the arguments do not fit %s: %w", call, err)
-	}
-	if c.context.IsValid() {
-		c.context.Set(reflect.ValueOf(context.Background()))
-	}
-	invoke := method.Call
-	if method.Type().IsVariadic() {
-		invoke = method.CallSlice
-	}
-	if out := invoke(c.all); len(out) > c.values && !out[c.values].IsNil() {
-		return out[c.values].Interface().(error)
-	}
-	return nil
 }

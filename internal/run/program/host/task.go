@@ -94,7 +94,7 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 		return nil, errors.New("the function of a timer cannot act for a method of a deployment: send a message with a delay instead")
 	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
 		t.abandon()
-	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend:
+	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend, frameType == protocol.FrameCancelTimer:
 		t.submitted = true
 	case t.submitted && len(data) > 0:
 		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")

@@ -30,6 +30,11 @@ type Method struct {
 	MayRemove bool     // the worker and the farm know FrameRemove
 
 	MayRenumber bool // as in api.Assign
+
+	// These fields are as in api.Assign too. The last two need the first.
+	MayTie    bool
+	IsRequest bool
+	RepliesTo RequestEnd
 }
 
 // methodMark begins the method of a request. A request without a method has no bytes for it.

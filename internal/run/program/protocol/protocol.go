@@ -58,6 +58,8 @@ const (
 	FramePhase = 15
 	// FrameRemove takes the place of all FrameStore if the method removes its namespace. There is no reply. It needs Method.MayRemove.
 	FrameRemove = 16
+	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs Method.MayTie.
+	FrameCancelTimer = 17
 )
 
 // Events in FrameTemp.
@@ -170,7 +172,8 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	return r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
+	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
+	return r.Method.appendTies(b)
 }
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
@@ -221,6 +224,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.Method = readMethod(in)
 	r.readEncoded(in)
 	r.Method.readObject(in)
+	r.Method.readTies(in)
 	return r, in.Err()
 }
 
@@ -245,7 +249,7 @@ type Response struct {
 	// Lingering reports whether goroutines that calls have started still run the user's code. It needs Setting.Lasting.
 	Lingering bool
 	// Answer reports whether the error of a method is for its caller: the method has returned it, or the arguments do not
-	// fit. It needs Method.Object.
+	// fit. It needs Method.Answers.
 	Answer bool
 }
 

@@ -58,3 +58,6 @@ func (s *Session) Fire() {
 
 // Remove is no method.
 func Remove() { farm.RemoveNamespace() }
+
+// Renew sets a named timer.
+func (s *Session) Renew() { farm.To(farm.Namespace()).Named("use").Send((*Session).Use) }

@@ -1,0 +1,140 @@
+package gobuild
+
+import (
+	"context"
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/types"
+	"strings"
+)
+
+// checkBodies returns the types of the package's expressions. It reads only the source of the direct imports, so it is quick and
+// works with any version of Go. The types from other packages stay unresolved.
+func (p *Package) checkBodies(ctx context.Context) (*types.Package, *types.Info, error) {
+	paths := append(importPaths(p.Files...), p.runtimePath, "context", "time")
+	packages, err := p.imported(ctx, paths)
+	if err != nil {
+		return nil, nil, err
+	}
+	imports := &nearImports{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
+	for _, path := range paths {
+		imports.unread[path] = packages[path]
+	}
+	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Selections: map[*ast.SelectorExpr]*types.Selection{}}
+	return imports.check("main", p.Source, info), info, nil
+}
+
+// nearImports is the importer of checkBodies.
+type nearImports struct {
+	p       *Package
+	unread  map[string]listed
+	checked map[string]*types.Package
+}
+
+func (n *nearImports) Import(path string) (*types.Package, error) {
+	if path == libraryPath && path != runtimePath { // it only forwards to the runtime
+		path = n.p.runtimePath
+	}
+	if known := n.checked[path]; known != nil {
+		return known, nil
+	}
+	l := n.unread[path]
+	delete(n.unread, path) // ends a cycle of imports
+	if len(l.GoFiles) == 0 {
+		return nil, fmt.Errorf("%s is no direct import", path)
+	}
+	s, err := n.p.parse(l)
+	if err != nil {
+		return nil, err
+	}
+	n.checked[path] = n.check(path, s, nil)
+	return n.checked[path], nil
+}
+
+// check returns the types of a package. It reads the bodies of the functions unless info is nil.
+func (n *nearImports) check(path string, s *Source, info *types.Info) *types.Package {
+	var files []*ast.File
+	for _, f := range s.Files {
+		files = append(files, f.Syntax)
+	}
+	config := &types.Config{IgnoreFuncBodies: info == nil, Importer: n, Error: func(error) {}}
+	pkg, _ := config.Check(path, n.p.fset, files, info) // imports are missing, and the compiler reports real errors
+	return pkg
+}
+
+// isResolved reports whether checkBodies knows a type, which can be nil.
+func isResolved(t types.Type) bool {
+	if t == nil {
+		return false
+	}
+	switch t := types.Unalias(t).(type) {
+	case *types.TypeParam:
+		return false
+	case *types.Map:
+		return isResolved(t.Key()) && isResolved(t.Elem())
+	case interface{ Elem() types.Type }:
+		return isResolved(t.Elem())
+	default:
+		invalid := types.Typ[types.Invalid]
+		return t.Underlying() != invalid && !strings.Contains(t.String(), invalid.Name())
+	}
+}
+
+// mayFit reports whether an argument can suit a parameter. A method expression takes what a call in Go would take. A
+// name as text takes all that farm can convert, such as a struct of another type.
+func mayFit(arg types.TypeAndValue, to types.Type, isText bool) bool {
+	if !isResolved(arg.Type) || !isResolved(to) || types.IsInterface(arg.Type) || types.IsInterface(to) {
+		return true
+	}
+	if types.AssignableTo(arg.Type, to) {
+		return true
+	}
+	if basic, isBasic := to.Underlying().(*types.Basic); isBasic && arg.Value != nil { // a parameter of the type any has given it its default type
+		hasFraction := basic.Info()&types.IsInteger != 0 && constant.ToInt(arg.Value).Kind() != constant.Int
+		return shapeOf(arg.Type.Underlying()) == shapeOf(basic) && !hasFraction
+	}
+	from, wanted := shapeOf(arg.Type), shapeOf(to)
+	mayConvert := from == wanted || from == anyShape || wanted == anyShape
+	return isText && mayConvert
+}
+
+// shape is a class of types between which farm can convert.
+type shape int
+
+const (
+	anyShape shape = iota
+	boolShape
+	numberShape
+	textShape
+	listShape
+	recordShape
+)
+
+func shapeOf(t types.Type) shape {
+	if named, isNamed := types.Unalias(t).(*types.Named); isNamed {
+		if pkg := named.Obj().Pkg(); pkg == nil || pkg.Path() != "main" { // such as time.Time, which a text can set
+			return anyShape
+		}
+	}
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		switch {
+		case u.Info()&types.IsBoolean != 0:
+			return boolShape
+		case u.Info()&types.IsNumeric != 0:
+			return numberShape
+		case u.Info()&types.IsString != 0:
+			return textShape
+		}
+	case *types.Slice:
+		if !types.Identical(u.Elem().Underlying(), types.Typ[types.Byte]) { // bytes can also be a text
+			return listShape
+		}
+	case *types.Array:
+		return listShape
+	case *types.Struct, *types.Map:
+		return recordShape
+	}
+	return anyShape
+}

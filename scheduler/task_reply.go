@@ -1,0 +1,70 @@
+package scheduler
+
+import "slices"
+
+// A method submits a request together with its reply: a message to its own namespace that depends on the request. So the reply
+// has its room from the start, and the end of the request cannot fail. Deployments and removals see it like any waiting message.
+//
+//	the request                             its reply                      a retry of the request
+//	succeeds                                gets the result
+//	returns an error, expires, is cancelled gets that error                is refused
+//	fails in another way, and is parked     keeps waiting                  is its repair
+//	is removed while it is parked           gets an error
+//
+// If the reply has been cancelled, nobody would hear an error. The request then ends like any other message.
+
+func (t *TaskRecord) isRequest() bool { return t.tie().reply != "" }
+func (t *TaskRecord) isReply() bool   { return t.tie().request != "" }
+
+// awaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
+func (l tieRecords) awaitsReply(t *TaskRecord) bool {
+	x := t.tie()
+	return t.isRequest() && l.holder(x.sender, replyName(x.reply)) != ""
+}
+
+// noteReplied decides whether the end of a request is the outcome for its reply.
+func (s *State) noteReplied(t *TaskRecord) {
+	if !s.ties().awaitsReply(t) || t.needsRepair() {
+		return
+	}
+	reply := s.Task(t.tie().reply) // nil if the request expires in the report that creates both
+	if reply != nil && reply.State.Final() {
+		return
+	}
+	t.Options.tie.replied = true
+	// Only now does the reply become a message of a step. That step would otherwise wait for a delay, or for a repair.
+	if reply != nil && reply.Origin() == "" {
+		reply.Options.origin = t.Origin()
+		s.live.countMessage(reply, 1)
+		s.touch(reply)
+	}
+}
+
+// needsRepair reports whether a request has failed without an answer of its method, and although it is still wanted.
+func (t *TaskRecord) needsRepair() bool {
+	verdict, _ := t.Verdict()
+	return t.State == Failed && !t.Cancelling && verdict != expired && !t.returnedError()
+}
+
+// hasOutcomeFor reports whether the request of a reply can never run again.
+func (s *State) hasOutcomeFor(reply *TaskRecord) bool {
+	request := s.Task(reply.tie().request)
+	return request == nil || request.State == Succeeded || request.tie().replied
+}
+
+// waitAgain undoes dependencies.take for a reply.
+func (d *dependencies) waitAgain(reply *TaskRecord) {
+	id := reply.tie().request
+	i, _ := slices.BinarySearchFunc(d.waiting[id], reply, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	d.waiting[id] = slices.Insert(d.waiting[id], i, reply)
+}
+
+// keptForReply reports whether a finished task has an outcome that its reply has yet to read.
+func (r *retentionStore) keptForReply(t *TaskRecord) bool {
+	hasOutcome := t.State == Succeeded || t.tie().replied
+	return hasOutcome && tieRecords{r.rec}.awaitsReply(t)
+}
+
+func neededByReply(t *TaskRecord) Result {
+	return refuse(Conflict, "the reply %s still needs the outcome of task %s: let that reply run, or cancel and remove it", t.tie().reply, t.ID)
+}

@@ -1,0 +1,176 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Named timers and replies are tied to the object that has sent them. Such a task can run only while a record names it:
+//
+//	ot/<namespace> <name>      the ID of the timer with this name
+//	ot/<namespace> /<task>     the ID of a reply
+//	on/<namespace>             the number of these records
+//
+// The record outlasts a failure of its task. So a retry can tell whether the object has replaced the timer, or has been
+// removed, in the meantime. task_reply.go has the further rules of replies.
+
+// maxTies is the number of named timers and replies of one namespace. Its removal deletes their records together, like its items.
+const maxTies = MaxItems
+
+// TimerChange sets or cancels a named timer of the namespace in which a method has run.
+type TimerChange struct {
+	Name string
+	Task string // ID of a submission of the same report; empty: cancel the timer
+}
+
+// tie has the part of a message in a timer or in a request. Only one of timer, request and reply is set.
+type tie struct {
+	timer   string // of a named timer: its name
+	request string // of a reply: the ID of its request
+	reply   string // of a request: the ID of its reply
+	sender  string // of a request: the namespace of its reply
+	replied bool   // of a request: it has ended, and its reply has that outcome
+}
+
+func (x *tie) append(b []byte) []byte {
+	for _, text := range []string{x.timer, x.request, x.reply, x.sender} {
+		b = wire.AppendString(b, text)
+	}
+	return wire.AppendBool(b, x.replied)
+}
+
+func readTie(r *wire.Reader) *tie {
+	return &tie{timer: r.String(), request: r.String(), reply: r.String(), sender: r.String(), replied: r.Bool()}
+}
+
+var noTie tie // never changed
+
+// tie returns noTie for a task that is no named timer, request or reply.
+func (t *TaskRecord) tie() *tie {
+	if t.Options == nil || t.Options.tie == nil {
+		return &noTie
+	}
+	return t.Options.tie
+}
+
+// Ties returns the name of a named timer, the request of a reply, and the reply of a request. At most one is not empty.
+func (t *TaskRecord) Ties() (timer, request, reply string) {
+	x := t.tie()
+	return x.timer, x.request, x.reply
+}
+
+func (t *TaskRecord) isNamedTimer() bool { return t.tie().timer != "" }
+func (t *TaskRecord) isTied() bool       { return t.isNamedTimer() || t.isReply() }
+
+// tieName returns the name in the record of a tied task.
+func (t *TaskRecord) tieName() string {
+	if t.isReply() {
+		return replyName(t.ID)
+	}
+	return t.tie().timer
+}
+
+func replyName(id string) string { return "/" + id }
+
+// tieRecords reads and writes the records of the tied tasks.
+type tieRecords struct{ rec Records }
+
+func tieKey(namespace, name string) string { return "ot/" + namespace + " " + name }
+func tieCountKey(namespace string) string  { return "on/" + namespace }
+
+func (s *State) ties() tieRecords { return tieRecords{s.rec} }
+
+// holder returns the ID of the task with a name, or "".
+func (l tieRecords) holder(namespace, name string) string {
+	b := l.rec.Get(tieKey(namespace, name))
+	if b == nil {
+		return ""
+	}
+	return string(b[1:]) // the first byte is the format
+}
+
+// holds reports whether a task is tied, and its object still wants it.
+func (l tieRecords) holds(t *TaskRecord) bool {
+	return t.isTied() && l.holder(t.Namespace, t.tieName()) == t.ID
+}
+
+func (l tieRecords) count(namespace string) int {
+	n, err := readNumber(l.rec.Get(tieCountKey(namespace)))
+	if err != nil {
+		panic("scheduler: number of named timers and replies: " + err.Error())
+	}
+	return int(n)
+}
+
+// set gives a name to a task, or to none if the ID is empty. It returns the earlier holder, or "".
+func (l tieRecords) set(namespace, name, id string) (earlier string) {
+	earlier = l.holder(namespace, name)
+	n := l.count(namespace)
+	if earlier != "" {
+		n--
+	}
+	if id == "" {
+		l.rec.Delete(tieKey(namespace, name))
+	} else {
+		l.rec.Put(tieKey(namespace, name), append([]byte{recordVersion}, id...))
+		n++
+	}
+	if n == 0 {
+		l.rec.Delete(tieCountKey(namespace))
+	} else {
+		l.rec.Put(tieCountKey(namespace), wire.AppendUint([]byte{recordVersion}, uint64(n)))
+	}
+	return earlier
+}
+
+// release removes the record of a task that can never run again, if it has one.
+func (l tieRecords) release(t *TaskRecord) {
+	if l.holds(t) {
+		l.set(t.Namespace, t.tieName(), "")
+	}
+}
+
+// clear removes the records of a namespace, and reports whether it had any.
+func (l tieRecords) clear(namespace string) bool {
+	if l.count(namespace) == 0 {
+		return false
+	}
+	keys := []string{tieCountKey(namespace)}
+	l.rec.Scan(tieKey(namespace, ""), "", func(key string, _ []byte) bool {
+		keys = append(keys, key)
+		return true
+	})
+	for _, key := range keys {
+		l.rec.Delete(key)
+	}
+	return true
+}
+
+// endTies ends the named timers and the replies of a namespace that a task removes.
+func (s *State) endTies(namespace string, remover *TaskRecord) {
+	if !s.ties().clear(namespace) {
+		return
+	}
+	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.isTied() })
+	slices.SortFunc(tied, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	s.cancelCalls(note{name: namespace, remover: remover.ID, state: onlyTied}, tied)
+}
+
+// onlyTied is the state in the note of a cancellation that spares the other messages of its namespace.
+const onlyTied = 8
+
+// tieAllowsRetry checks that a retry brings back no timer that its object has ended, and contradicts no reply.
+func (s *State) tieAllowsRetry(t *TaskRecord) Result {
+	switch x := t.tie(); {
+	case x.replied:
+		return refuse(Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.reply, t.ID)
+	case t.isNamedTimer() && !s.ties().holds(t):
+		return refuse(Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove"`, x.timer, t.Namespace, t.ID)
+	case t.isReply() && !s.ties().holds(t):
+		return refuse(Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove"`, t.Namespace, t.ID)
+	case t.isReply() && s.tasks[x.request] == nil && !s.hasOutcomeFor(t):
+		return refuse(Conflict, "task %s is the reply to task %s: retry or remove that task first", t.ID, x.request)
+	}
+	return Result{Code: OK}
+}

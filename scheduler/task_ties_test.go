@@ -1,0 +1,142 @@
+package scheduler
+
+import (
+	"testing"
+
+	"farm/internal/work/kinds"
+)
+
+const declined = kinds.ReturnedError + ": sold out"
+
+// ask adds a request and its reply to a report, and returns the request.
+func (c *Complete) ask(id, from, to string) *Submit {
+	request, reply := methodCall(id, to, "A.Pay", ""), methodCall(id+"r", from, "A.Tick", "")
+	reply.Options.After, reply.Options.AfterWhen = []string{id}, AllFinished
+	c.Submits, c.Replies = append(c.Submits, request, reply), append(c.Replies, reply.ID)
+	return request
+}
+
+// setTimer adds a named timer to a report, and returns it.
+func (c *Complete) setTimer(id, namespace, name string) *Submit {
+	x := timer(id, namespace)
+	c.Submits, c.Timers = append(c.Submits, x), append(c.Timers, TimerChange{Name: name, Task: id})
+	return x
+}
+
+func newTiedBank(t *testing.T) *bank {
+	s := newBank(t)
+	s.want(OK, "", &RaiseLevel{tiedMessages})
+	return s
+}
+
+// order runs the call o in acct-1, which sends the request o/1 with the reply o/1r. It returns the result of report.
+func (s *bank) order(adjust func(*Complete)) Code {
+	s.t.Helper()
+	s.want(OK, s.web, methodCall("o", "acct-1", "A.Pay", ""))
+	c := Complete{Status: Success}
+	c.ask("o/1", "acct-1", "acct-2")
+	adjust(&c)
+	return s.report("o", c)
+}
+
+func asItIs(*Complete) {}
+
+func TestTiesNeedTheLevel(t *testing.T) {
+	if code := newBank(t).order(asItIs); code != Invalid {
+		t.Errorf("a request at level 7 gives %v", code)
+	}
+}
+
+func TestInvalidTies(t *testing.T) {
+	for name, adjust := range map[string]func(*Complete){
+		"a reply to another object": func(c *Complete) { c.Submits[1].Namespace = "acct-3" },
+		"a reply to another task":   func(c *Complete) { c.Submits[1].Options.After = []string{"o"} },
+		"a reply without a request": func(c *Complete) { c.Replies = []string{"o/1"} },
+		"the same reply twice":      func(c *Complete) { c.Replies = []string{"o/1r", "o/1r"} },
+		"a request with a key":      func(c *Complete) { c.Submits[0].Options.Unique = &UniqueKey{Key: "k", While: WhileRunning} },
+		"a timer of another object": func(c *Complete) { c.setTimer("o/2", "acct-2", "x") },
+		"a timer with an ID":        func(c *Complete) { c.setTimer("chosen", "acct-1", "x") },
+		"the name of a reply":       func(c *Complete) { c.Timers = []TimerChange{{Name: replyName("o/1r")}} },
+	} {
+		if code := newTiedBank(t).order(adjust); code != Invalid {
+			t.Errorf("%s gives %v", name, code)
+		}
+	}
+}
+
+func TestDeploymentKeepsTheMethodOfAReply(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(asItIs)
+	s.want(Conflict, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay"))
+}
+
+func TestRequestCanExpireAtOnce(t *testing.T) {
+	s := newTiedBank(t)
+	s.Advance(s.Clock + second)
+	s.order(func(c *Complete) { c.Submits[0].Options.Deadline = 1 })
+	s.wantState("o/1r", Running)
+	s.want(Conflict, s.admin, &Retry{ID: "o/1"})
+}
+
+func TestReplyArrivesInAFullFarm(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(asItIs)
+	s.want(OK, "", &SetMemory{Bytes: 1, Node: "n1"})
+	s.report("o/1", Complete{Status: Success})
+	s.wantState("o/1r", Running)
+}
+
+func TestTimerMovesInAFullFarm(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(func(c *Complete) { c.setTimer("o/2", "acct-1", "x") })
+	s.want(OK, s.web, methodCall("move", "acct-1", "A.Pay", ""))
+	s.want(OK, "", &SetMemory{Bytes: 1, Node: "n1"})
+	c := Complete{Status: Success}
+	c.setTimer("move/1", "acct-1", "x")
+	c.setTimer("move/2", "acct-1", "x")
+	s.report("move", c)
+	s.wantState("o/2", Cancelled)
+}
+
+func TestRequestStaysForItsReply(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(asItIs)
+	s.report("o/1", Complete{Status: Failure, Cause: "call: panic"})
+	s.Advance(s.Clock + 2*Retention)
+	s.want(OK, s.admin, &Retry{ID: "o/1"})
+	s.report("o/1", Complete{Status: Success})
+	s.Advance(s.Clock + Retention/2)
+	s.report("o/1r", Complete{Status: Failure, Cause: "call: panic"})
+	s.want(Conflict, s.admin, &PurgeTask{ID: "o/1"})
+	for range 2 {
+		s.Advance(s.Clock + Retention/2 - second)
+		s.wantState("o/1", Succeeded)
+	}
+	for range 2 {
+		s.Advance(s.Clock + Retention)
+	}
+	if s.Task("o/1") != nil {
+		t.Error("the request outlasts its reply")
+	}
+	if n := s.ties().count("acct-1"); n != 0 {
+		t.Errorf("%d ties are left", n)
+	}
+}
+
+func TestStepWaitsForRepliesButNotForRepairs(t *testing.T) {
+	s := newTiedBank(t)
+	want := func(messages [2]int) {
+		t.Helper()
+		if live, failed, _ := s.MessagesFrom("o", 9); [2]int{live, len(failed)} != messages {
+			t.Errorf("%d messages are live and %d have failed, want %v", live, len(failed), messages)
+		}
+	}
+	s.order(asItIs)
+	s.report("o/1", Complete{Status: Failure, Cause: "call: panic"})
+	want([2]int{0, 1})
+	s.want(OK, s.admin, &Retry{ID: "o/1"})
+	s.report("o/1", Complete{Status: Failure, Cause: declined})
+	want([2]int{1, 0})
+	s.report("o/1r", Complete{Status: Success})
+	want([2]int{0, 0})
+}

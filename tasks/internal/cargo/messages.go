@@ -1,0 +1,15 @@
+package cargo
+
+import (
+	"context"
+
+	"farm/internal/run/program/gobuild"
+)
+
+// CheckMessages is gobuild.Package.CheckMessages. It finds nothing in a program without source.
+func (p *Program) CheckMessages(ctx context.Context) (gobuild.Messages, error) {
+	if source, isBuilt := p.source.(loadedSource); isBuilt {
+		return source.CheckMessages(ctx)
+	}
+	return gobuild.Messages{}, nil
+}
