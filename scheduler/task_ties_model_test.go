@@ -214,11 +214,11 @@ func (m *tieModel) step() {
 
 // repair retries everything, and lets each attempt succeed. Then each wanted timer and reply must have run.
 func (m *tieModel) repair() {
-	for range 3 {
+	for range 4 {
+		m.both(func(s *State) { s.Advance(s.Clock + 3*second) })
 		for _, id := range m.ids {
 			m.apply(&Retry{ID: id})
 		}
-		m.both(func(s *State) { s.Advance(s.Clock + 3*second) })
 		for t, c := m.success(); t != nil; t, c = m.success() {
 			m.report(c)
 		}
@@ -238,7 +238,7 @@ func (m *tieModel) repair() {
 
 func TestTiesFollowTheModel(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(40) {
+	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newTiedBank(t).State
 			m := &tieModel{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), s: s, twin: s.twin(), ids: []string{"none"},

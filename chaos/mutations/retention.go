@@ -60,7 +60,7 @@ var retentionMutations = []mutation{
 	breakRetention("silent-failures", "the status hides that failed tasks go early", "TestMonth",
 		edit{outcomeFile, "h.cut = max(h.cut, h.head[0].at)", ""}),
 	breakRetention("needed-task", "a task expires while another one depends on it", "TestNeededTaskOutlastsItsShelf",
-		edit{retentionFile, "case at.level >= OrderedFolds && r.needed(l.id, at):", "case false:"}),
+		edit{retentionFile, "case at.level >= OrderedFolds && r.needed(l.id, at),", "case false,"}),
 	breakRetention("purge-needed", "a result of an open job can be removed", "TestPurge$",
 		edit{"scheduler/task_retry.go", "case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):", "case s.retention.needed(t.ID, s.moment()):"}),
 	breakRetention("purge-full", "full disks prevent the removal of succeeded tasks", "TestMonth",
