@@ -29,7 +29,7 @@ func TestOptionsRoundTrip(t *testing.T) {
 		t.Errorf("an option twice: %v", err)
 	}
 	var newer *VersionError
-	if _, err := readOptions(wire.NewReader([]byte{1, 200, 1, 0})); !errors.As(err, &newer) {
+	if _, err := readOptions(wire.NewReader([]byte{1, 255, 1, 0})); !errors.As(err, &newer) {
 		t.Errorf("an option of a newer farm: %v", err)
 	}
 }
