@@ -31,6 +31,7 @@ var needed = map[string][]string{
 		"scheduler.State.Timers", "scheduler.TaskRecord.IsTimerOfNamespace", "scheduler.TaskRecord.TimerRemark",
 		"scheduler.TaskRecord.Method", "scheduler.TaskRecord.RanVersion", "scheduler.TaskRecord.SentFrom",
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
+		"scheduler.Complete.Replies", "scheduler.Complete.Timers", "scheduler.TaskRecord.Ties", "scheduler.TimerChange",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
 	"the nodes check the role call, and tell the answers to callers from other failures": {

@@ -296,6 +296,8 @@ const (
 	tracedCalls = 8
 	// reportedTimers is the level from which removals, restores and forks name timers, and a removal can cancel them. See namespace_timers.go.
 	reportedTimers = 8
+	// tiedMessages is the level from which methods have named timers and replies. See task_ties.go.
+	tiedMessages = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
 )

@@ -149,6 +149,7 @@ func (s *State) remarkOnContent(t *TaskRecord) {
 // drop carries out a task of the kind Drop.
 func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	if s.Level < reportedTimers || len(t.Body) == 0 {
+		s.endTies(n.Name, t)
 		s.clearNamespace(n)
 		s.remarkOnRemoval(t, n.Name)
 		return Result{Code: OK}
@@ -160,6 +161,7 @@ func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	if timers := s.Timers(n.Name); len(timers) > 0 {
 		t.addRemark("the removal of %s has cancelled %s", n.Name, s.timerList(t, timers))
 	}
+	s.ties().clear(n.Name)                                                      // their live tasks are among its own messages
 	s.cancelCalls(note{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
 	s.clearNamespace(n)
 	return Result{Code: OK}

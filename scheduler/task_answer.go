@@ -7,7 +7,7 @@ import (
 )
 
 // An error that a deployed method returns to a client is the answer to that client. The task fails, but nobody has to repair
-// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask, of a schedule's task
+// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask without a reply, of a schedule's task
 // or of a call with a later start, so these errors are ordinary failures.
 //
 // Three questions about a failed call have different answers:
@@ -47,9 +47,9 @@ func (s *State) noteCaller(t *TaskRecord) {
 	}
 }
 
-// answerIsFinal reports whether only a Retry that names a failed or cancelled task may repeat it. The cause makes no
+// answerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The cause makes no
 // difference: after a panic or a timeout, too, the caller has been told that the call had no effect.
-func (t *TaskRecord) answerIsFinal() bool { return t.callerIs(callerOnlyCalls) }
+func (t *TaskRecord) answerIsFinal() bool { return t.callerIs(callerOnlyCalls) || t.tie().replied }
 
 // Heard reports whether a task is a failed or cancelled call whose caller may know that, and whether that answer is final.
 func (t *TaskRecord) Heard() (heard, final bool) {
@@ -79,7 +79,15 @@ func (t *TaskRecord) isDeployedRequest() bool {
 
 // Answered reports whether the newest failure of a task is an answer for which its caller has waited.
 func (t *TaskRecord) Answered() bool {
-	if len(t.Causes) == 0 || t.callerIs(callerDetached) {
+	if t.isRequest() { // see task_reply.go
+		return t.State == Failed && t.tie().replied
+	}
+	return t.returnedError() && !t.callerIs(callerDetached)
+}
+
+// returnedError reports whether the newest cause of a task is an error that its method has returned to a listener.
+func (t *TaskRecord) returnedError() bool {
+	if len(t.Causes) == 0 {
 		return false
 	}
 	_, cause, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
@@ -88,7 +96,8 @@ func (t *TaskRecord) Answered() bool {
 
 // isAnswer reports whether a cause of an attempt of the task is an answer.
 func (t *TaskRecord) isAnswer(cause string) bool {
-	return t.hasListener() && strings.HasPrefix(cause, kinds.ReturnedError+": ")
+	hasListener := t.hasListener() || t.isRequest()
+	return hasListener && strings.HasPrefix(cause, kinds.ReturnedError+": ")
 }
 
 // isScheduledID reports whether an ID has the form of a result of TickID or RunID.

@@ -12,8 +12,11 @@ import (
 // fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no note.
 const fewCalls = 8
 
-// withTimers is the state of the note of a Drop.
-const withTimers = 1
+// The states in the note of a Drop.
+const (
+	withTimers = 1 // it cancels all timers
+	onlyTied   = 8 // it cancels the named timers and the replies
+)
 
 // cancels reports whether a task belongs to a cancellation.
 func (n *note) cancels(t *TaskRecord) bool {
@@ -22,6 +25,9 @@ func (n *note) cancels(t *TaskRecord) bool {
 	}
 	if t.Order > n.upTo || !t.callsMethod() || !matches(n.name, t.Namespace) {
 		return false
+	}
+	if n.state == onlyTied {
+		return t.isTied()
 	}
 	return n.remover == "" || t.Options.ownMessage
 }

@@ -99,6 +99,10 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
+	warnings, err := c.checkMessages(ctx, d.Program, program)
+	if err != nil {
+		return nil, err
+	}
 	description, err := c.describe(ctx, program, parcels)
 	if err != nil {
 		return nil, err
@@ -106,7 +110,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	origin := d.Program.cargo().Origin(ctx)
 	deploycheck.AddSignatures(description, origin.Signatures)
 	description.Flags = d.hiddenFlags(origin.Tags)
-	next := service{parcels: parcels, force: d.Force}
+	next := service{parcels: parcels, force: d.Force, warnings: warnings}
 	for _, t := range targets {
 		served, err := t.Served(description)
 		if err != nil {

@@ -353,7 +353,10 @@ type Info struct {
 	Method            string
 	DeploymentVersion uint64
 	// Order is the position of the task among all tasks. It tells the order in which the calls of one commit have run.
-	Order uint64
+	Order     uint64
+	Timer     string // name of a named timer, see farm.Message.Named
+	RepliesTo string // for a reply: the ID of its request, see farm.Message.Reply
+	Reply     string // for a request: the ID of its reply
 
 	// CheckpointBytes is the size of the task's checkpoint, or of those of all its inputs together.
 	// CheckpointSaved is the time of the newest one. Only Get sets them.
@@ -448,6 +451,7 @@ func newInfo(t *api.Task) *Info {
 	i.Method, i.DeploymentVersion, i.Order = t.GetMethod(), t.GetDeploymentVersion(), t.GetOrder()
 	i.ReusedFrom = t.GetReusedFrom()
 	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
+	i.Timer, i.RepliesTo, i.Reply = t.GetTimer(), t.GetRepliesTo(), t.GetReply()
 	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())
 	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	if t.GetReusedFrom() == "" { // otherwise the change belongs to the earlier job

@@ -66,6 +66,7 @@ const (
 	MethodLists  // a caller can ask for the methods of a namespace
 	MethodFilter // nodes filter tasks by their method
 	TimerRemoval // the removal of a namespace can cancel its timers
+	Replies      // methods have replies and named timers
 	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 	StepMessages // the farm knows the messages that a task has caused
 	StepUndo     // a restore can state the version that it replaces
@@ -137,6 +138,7 @@ var table = [count]struct {
 	MethodLists:  {8, "the list of a namespace's methods needs", `use "farm submit --call"`},
 	MethodFilter: {8, "a filter by method needs", ""},
 	TimerRemoval: {8, "--cancel (DropWithTimers) needs", `use "farm task cancel --ns"`},
+	Replies:      {8, "replies and named timers need", ""},
 	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
