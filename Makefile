@@ -244,7 +244,7 @@ bench: build ## measure farm on this machine: BENCH="--seconds 5 --json"
 	bin/farm bench $(BENCH)
 
 .PHONY: bench-peers
-bench-peers: build ## compare farm with NATS, Python, ipyparallel, GNU parallel and Ray, as docs/performance.md says: PEERS="-only map" ROUNDS=3
+bench-peers: build ## compare farm with NATS, Python, ipyparallel, GNU parallel, Ray and Restate, as docs/performance.md says: PEERS="-only map" ROUNDS=3
 	$(GO) -C bench/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)
 
 .PHONY: bench-engines
@@ -256,7 +256,7 @@ bench-all: build ## measure all figures of docs/performance.md, in about half an
 	bin/farm bench
 	for open in false true false true false true; do bin/farm bench --only handler,set --in-flight 256 --runs 1 --open=$$open || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 $(PEERS)"
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-only methods $(PEERS)"
+	$(MAKE) bench-peers ROUNDS=3 PEERS="-only methods,objects $(PEERS)"
 	$(GO) test ./bench -run XXX -bench 'Submit|Programs|LargeValue|Reuse|Restart|BesideTransfer' -benchtime 3x -timeout 30m
 	$(GO) test ./bench -run XXX -bench 'Shapes|Moves' -benchtime 9x -timeout 30m
 	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x

@@ -14813,6 +14813,8 @@ type Assign struct {
 	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
 	Deployment    string `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Slots         uint32 `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                           // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
+	Pool          string `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                              // name of these slots, which all patterns of a service share
 	MayRemove     bool   `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
 	OtherCode     string `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
 	unknownFields protoimpl.UnknownFields
@@ -15132,6 +15134,20 @@ func (x *Assign) GetCluster() string {
 func (x *Assign) GetDeployment() string {
 	if x != nil {
 		return x.Deployment
+	}
+	return ""
+}
+
+func (x *Assign) GetSlots() uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *Assign) GetPool() string {
+	if x != nil {
+		return x.Pool
 	}
 	return ""
 }
@@ -18588,7 +18604,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xd0\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xfc\n" +
 	"\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -18636,7 +18652,9 @@ const file_farm_proto_rawDesc = "" +
 	"\acluster\x18\xe8\a \x01(\tR\acluster\x12\x1f\n" +
 	"\n" +
 	"deployment\x18\xec\x0e \x01(\tR\n" +
-	"deployment\x12\x1e\n" +
+	"deployment\x12\x15\n" +
+	"\x05slots\x18\x9b\x01 \x01(\rR\x05slots\x12\x13\n" +
+	"\x04pool\x18\x9c\x01 \x01(\tR\x04pool\x12\x1e\n" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
 	"\n" +

@@ -252,6 +252,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		}
 		t.Options.deployment = d
 		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
+		s.placement.SetPool(&t.placing, d.pool())
 		s.updateRequest(t)
 		s.updateBars(t)
 	}

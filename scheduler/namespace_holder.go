@@ -65,19 +65,19 @@ func (s *State) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placemen
 	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !h.CanQueue(&t.placing, maxAhead) {
 		return chosen
 	}
-	if s.namespaces.spreadingPays(n, h.Owner.(*Worker), chosen.Owner.(*Worker)) {
+	if s.namespaces.spreadingPays(n, t.placing.Pool(), h.Owner.(*Worker), chosen.Owner.(*Worker)) {
 		return chosen
 	}
 	return h
 }
 
 // spreadingPays reports whether a large namespace should leave its busy holder for a worker with fewer large namespaces.
-func (d *namespaceStore) spreadingPays(n *NamespaceRecord, from, to *Worker) bool {
+func (d *namespaceStore) spreadingPays(n *NamespaceRecord, o placement.Pool, from, to *Worker) bool {
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
 	fromLarge, toLarge := d.largeOn[from.holderKey()], d.largeOn[to.holderKey()]
 	crowded := fromLarge > fromSlots
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
-	wait := from.Average * int64(from.place.Load()) / fromSlots
+	wait := from.averageIn(o) * int64(from.place.LoadIn(o)) / fromSlots
 	return crowded && spreads && wait >= moving.Cost(int64(n.Bytes))/repayingSteps
 }
 

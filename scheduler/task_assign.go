@@ -37,6 +37,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	}
 	d := s.limitsOf(t)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
+	d.Pool = t.Deployment().pool()
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
 }
@@ -88,8 +89,8 @@ func (s *State) assignCandidates() (barred bool) {
 			s.spend(avoiding, t)
 			s.touch(t)
 			s.addCandidate(t)
-		case s.isUntriedAdvance(t, w.Owner.(*Worker)), s.isExcessAdvance(w.Owner.(*Worker)):
-			s.workers.stopAhead(w.Owner.(*Worker))
+		case s.isUntriedAdvance(t, w.Owner.(*Worker)), s.isExcessAdvance(t, w.Owner.(*Worker)):
+			s.workers.stopAheadIn(w.Owner.(*Worker), t.placing.Pool())
 			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
 			s.bar(t, w.Owner.(*Worker).By)
@@ -170,7 +171,7 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 // in advance, and at a task that has limits, needs no worker, or needs another one.
 func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.workers.get(n.Worker)
-	for n.running < len(n.tasks) && n.running <= w.ahead() && n.tasks[n.running].Kind == Run {
+	for n.running < len(n.tasks) && n.running <= w.aheadFor(n.tasks[0]) && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
 		if n.running > 0 && (s.full != "" || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
 			return
@@ -192,6 +193,9 @@ const maxInAdvance = 4
 func (s *State) canFollow(t, before *TaskRecord) bool {
 	if s.Level < Transactions {
 		return true
+	}
+	if t.placing.Pool() != before.placing.Pool() { // they would share a slot
+		return false
 	}
 	woken := t.Options != nil && t.Options.Sharing != nil
 	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.inBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)

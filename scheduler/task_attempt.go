@@ -61,7 +61,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
 	rerun = rerun && r.Code == OK
-	s.workers.measureReport(t.Worker, c.Status, s.weightOf(t, c.Duration))
+	s.workers.measureReport(t, c.Status, s.weightOf(t, c.Duration))
 	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) && !t.mustKeepOrder() {
 		s.emit(s.acceptance(t))
 		s.awaitMemory(t)
@@ -234,7 +234,7 @@ func (s *State) returnAttempts(c *Return) Result {
 		return refuse(Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
 	if !c.LacksNamespace {
-		s.workers.stopAhead(w) // it had more than it could start
+		s.stopAheadAfter(w, c.Attempts)
 	}
 	for _, a := range c.Attempts {
 		switch t := s.attemptOn(w, a); {

@@ -25,13 +25,15 @@ type Worker struct {
 	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
 	order   standingOrder    // as in workerList.orders
 
+	averages []poolAverage // sorted by pool
+
 	tasks []*TaskRecord    // assigned tasks in no particular order
 	bytes int              // sum of their attemptBytes
 	place placement.Worker // see equip and workerList.changed
 	dirty bool
 }
 
-// Busy returns the number of attempts that the worker may be running.
+// Busy returns the number of attempts that the worker may be running in its ordinary slots.
 func (w *Worker) Busy() int { return min(w.place.Load(), int(w.Slots)) }
 
 // Assigned returns the number of attempts that are assigned to the worker.
@@ -158,14 +160,18 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 }
 
 // begun returns the tasks of a worker that had started: those in began or, if guess is set, the first
-// Slots assigned ones. Only they can be the cause of its loss.
+// assigned ones that fill its slots. Only they can be the cause of its loss.
 func (w *Worker) begun(tasks []*TaskRecord, began []AttemptRef, guess bool) (begun []*TaskRecord) {
 	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
 	for _, a := range began {
 		named[a] = true
 	}
-	for i, t := range tasks {
-		if named[AttemptRef{t.ID, t.Attempt}] || guess && i < int(w.Slots) {
+	taken := map[placement.Pool]int{}
+	for _, t := range tasks {
+		o := t.placing.Pool()
+		taken[o]++
+		mayHaveSlot := guess && taken[o] <= w.place.SlotsIn(o)
+		if named[AttemptRef{t.ID, t.Attempt}] || mayHaveSlot {
 			begun = append(begun, t)
 		}
 	}

@@ -27,8 +27,11 @@ func (s *State) weightOf(t *TaskRecord, took int64) int64 {
 }
 
 // ahead returns the number of attempts that the worker gets in advance for each slot.
-func (w *Worker) ahead() int {
-	return int(min(max(lookahead/max(w.Average, 1)-1, 0), maxAhead))
+func (w *Worker) ahead() int { return aheadAt(w.Average) }
+
+// aheadAt is Worker.ahead for an average duration.
+func aheadAt(average int64) int {
+	return int(min(max(lookahead/max(average, 1)-1, 0), maxAhead))
 }
 
 // The leader and the worker hold each assigned attempt in memory, and one entry can assign or revoke all of them. So the work
@@ -52,9 +55,10 @@ func (s *State) isLaden(w *Worker) bool {
 }
 
 // isExcessAdvance reports whether the placement has chosen a worker without a free slot that must get nothing in advance.
-func (s *State) isExcessAdvance(w *Worker) bool {
+func (s *State) isExcessAdvance(t *TaskRecord, w *Worker) bool {
 	hasEnough := s.isLaden(w) || w.runsOneAttempt(s.Level)
-	return hasEnough && w.place.Load() >= int(w.Slots) && w.ahead() > 0
+	o := t.placing.Pool()
+	return hasEnough && w.place.LoadIn(o) >= w.place.SlotsIn(o) && w.aheadFor(t) > 0
 }
 
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.

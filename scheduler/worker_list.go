@@ -61,16 +61,20 @@ func (l *workerList) changed(w *Worker) {
 // measure updates the average duration of a worker's attempts. It uses whole nanoseconds, so
 // that all replicas compute the same value.
 func (l *workerList) measure(w *Worker, took int64) {
-	took = min(max(took, 0), 3600*second)
-	w.Average += (took - w.Average) / 8
+	w.Average = smoothed(w.Average, took)
 	l.changed(w)
+}
+
+func smoothed(average, took int64) int64 {
+	took = min(max(took, 0), 3600*second)
+	return average + (took-average)/8
 }
 
 // measureReport calls measure for a report, unless the worker was at fault or lacked the folder. Such an attempt is short,
 // and must not earn the worker more tasks in advance.
-func (l *workerList) measureReport(worker string, status Status, took int64) {
+func (l *workerList) measureReport(t *TaskRecord, status Status, took int64) {
 	if !status.faulted() && status != Elsewhere {
-		l.measure(l.get(worker), took)
+		l.measureIn(l.get(t.Worker), t.placing.Pool(), took)
 	}
 }
 
@@ -150,7 +154,7 @@ func (l *workerList) settle() {
 }
 
 func (w *Worker) append(b []byte) []byte {
-	b = appendOwner(b, w.By)
+	b = w.appendAverages(appendOwner(b, w.By))
 	if w.Host != 0 {
 		b = wire.AppendUint(append(b, hostedVersion), w.Host)
 	}
@@ -178,6 +182,10 @@ func (w *Worker) append(b []byte) []byte {
 func (l *workerList) load(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
+	var averages []poolAverage
+	if v == pooledVersion {
+		averages, v = readAverages(r), r.Byte()
+	}
 	var host uint64
 	if v == hostedVersion {
 		host, v = r.Uint(), r.Byte()
@@ -190,7 +198,7 @@ func (l *workerList) load(b []byte) error {
 	if v == optionsVersion {
 		has = readStrings(r)
 	}
-	w.By, w.Host = by, host
+	w.By, w.Host, w.averages = by, host, averages
 	w.equip(has)
 	w.readPatience(r)
 	if len(r.Rest()) > 0 {
@@ -211,6 +219,9 @@ func (l *workerList) loaded(level uint64) {
 		l.placement.SetCapacity(&w.place, w.capacity())
 		l.placement.SetOffer(&w.place, placement.Offer(w.Offer))
 		w.place.SeeksFolders = w.canSeekFolders(level)
+		for _, a := range w.averages {
+			l.placement.SetAheadIn(&w.place, a.pool, aheadAt(a.average))
+		}
 		all[i] = &w.place
 	}
 	l.placement.AddWorkers(all...)

@@ -100,6 +100,9 @@ func (s *State) correctEnd(c *Return) {
 
 // addBusy adds a running task to placement.Worker.Busy.
 func (w *Worker) addBusy(t *TaskRecord) {
+	if !t.placing.Pool().IsOrdinary() { // no request waits for it
+		return
+	}
 	busy, end := &w.place.Busy, t.expectedEnd()
 	busy.All = max(busy.All, end)
 	if t.hasCounted() {
@@ -113,6 +116,9 @@ func (t *TaskRecord) hasCounted() bool {
 
 // removeBusy follows the removal of a task. That is rarely the one which was expected to end last.
 func (w *Worker) removeBusy(t *TaskRecord) {
+	if !t.placing.Pool().IsOrdinary() {
+		return
+	}
 	before, end := w.place.Busy, t.expectedEnd()
 	if end < before.All && (end < before.Counted || !t.hasCounted()) {
 		return

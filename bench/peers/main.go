@@ -1,7 +1,7 @@
-// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel, Ray and GNU parallel, and optionally with an older farm.
+// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel, Ray, Restate and GNU parallel, and optionally with an older farm.
 // It checks all results, and prints medians and ratios. "make bench-peers" runs it.
 //
-// It is a module of its own, so that farm does not depend on NATS.
+// It is a module of its own, so that farm does not depend on NATS and Restate.
 package main
 
 import (
@@ -23,6 +23,7 @@ type settings struct {
 	rounds   int
 	inFlight []int
 	python   string
+	restate  string
 	dir      string // temporary
 }
 
@@ -45,8 +46,12 @@ func run(ctx context.Context) error {
 	flag.Func("old", "`path` of an older farm command, for comparison", func(path string) error { return s.addFarm("old farm", path) })
 	flag.IntVar(&s.rounds, "rounds", 3, "number of measurements of each contender")
 	flag.StringVar(&s.python, "python", "python3", "`command` of a Python with NumPy, ipyparallel and Ray")
+	flag.Func("restate", "`path` of restate-server", func(path string) (err error) {
+		s.restate, err = filepath.Abs(path)
+		return err
+	})
 	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start",
-		"cases to measure; the further case methods needs root")
+		"cases to measure; the further cases methods and objects need root")
 	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
 	flag.Parse()
 	if len(s.farms) == 0 || s.rounds < 1 {
@@ -84,6 +89,8 @@ func (s *settings) measure(ctx context.Context, name string) (err error) {
 		return s.compareTasks(ctx)
 	case "contexts":
 		return s.compareContexts(ctx)
+	case "objects":
+		return s.compareObjects(ctx)
 	case "methods":
 		return s.compareMethods(ctx)
 	}

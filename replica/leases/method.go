@@ -17,6 +17,7 @@ func addMethod(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 		return
 	}
 	a.Deployment = d.Pattern
+	a.Pool, a.Slots = t.OwnSlots()
 	a.Attached = apiconv.Attachments(s.AttachmentsOf(t))
 	if len(d.Body) > 0 { // the worker decodes both messages as one, in which the later arguments win
 		a.Work = slices.Concat(a.Work, d.Body)

@@ -100,10 +100,15 @@ func (p *spanPicker) trim() {
 // addRunning adds the attempts that have a slot of a worker. The worker has received the others in
 // advance.
 func (p *spanPicker) addRunning(w *scheduler.Worker, assigned []*scheduler.TaskRecord) {
-	free, busy := w.Slots, map[string]bool{}
+	busy := map[string]bool{}
+	taken := map[string]uint32{} // by pool
 	for _, t := range assigned {
-		if free > 0 && !busy[t.Namespace] {
-			free--
+		pool, slots := t.OwnSlots()
+		if slots == 0 {
+			slots = w.Slots
+		}
+		if taken[pool] < slots && !busy[t.Namespace] {
+			taken[pool]++
 			busy[t.Namespace] = t.Namespace != ""
 			a := spanOf(t)
 			a.outcome = scheduler.Running.String()

@@ -85,6 +85,7 @@ type Agent struct {
 	use       *api.Use // as the leader knows it; nil before the first change
 	uses      map[kinds.Name]kindUse
 	running   int  // slots with an attempt
+	pooled    int  // those of them that belong to deployments, see pools.go
 	withheld  int  // slots that executors occupy without an attempt
 	held      int  // running attempts whose code has ended, see Hold
 	resized   bool // the leader has been told another number of slots
@@ -215,6 +216,7 @@ func (g *Agent) tick(now time.Time) {
 	} else if g.blocked {
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
+	g.returnPooled(now)
 	g.Dispatch()
 	g.mu.Unlock()
 	for _, s := range g.services {

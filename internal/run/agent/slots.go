@@ -17,14 +17,19 @@ import (
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
 	g.startAttempts()
+	for _, p := range g.tracker.Pools() {
+		g.startPooled(p)
+	}
 	g.followLast()
 	g.signalUploads()
 	g.signalDrain()
 	g.hastenTick()
 }
 
-// full reports whether all slots are occupied.
-func (g *Agent) full() bool { return g.running+g.withheld >= g.cfg.Slots }
+// full reports whether all ordinary slots are occupied.
+func (g *Agent) full() bool { return g.freeSlots() <= 0 }
+
+func (g *Agent) freeSlots() int { return g.cfg.Slots - g.withheld - (g.running - g.pooled) }
 
 // startAttempts fills the free slots. The attempts of an executor that is not ready keep their places,
 // and do not delay those of other executors. An attempt whose resources are not free claims them and a
@@ -32,26 +37,20 @@ func (g *Agent) full() bool { return g.running+g.withheld >= g.cfg.Slots }
 func (g *Agent) startAttempts() {
 	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
 	claims := make([]*attempts.Attempt, 0, 4)
-	for g.running+g.withheld+len(claims) < g.cfg.Slots && len(unready) < len(g.executors) {
+	for len(claims) < g.freeSlots() && len(unready) < len(g.executors) {
 		a := g.tracker.Next()
 		if a == nil {
 			break
 		}
-		kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
-		switch e := g.executors[kind]; {
-		case g.outlasts(a):
-			g.tracker.Decline(a)
-		case a.Work == nil:
-			g.refuse(a, "the worker cannot decode the task")
-		case e == nil: // the leader sends attempts only to workers that have their capabilities
-			g.refuse(a, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
-		case slices.Contains(unready, kind):
+		switch e := g.executorFor(a); {
+		case e == nil:
+		case slices.Contains(unready, e.Kind()):
 			passed = append(passed, a)
 		case !g.bookings.fits(a):
 			passed, claims = append(passed, a), append(claims, a)
 			g.bookings.sum.Add(requestOf(a))
 		case !g.start(e, a):
-			passed, unready = append(passed, a), append(unready, kind)
+			passed, unready = append(passed, a), append(unready, e.Kind())
 		}
 	}
 	g.blocked = len(claims) > 0
@@ -63,14 +62,50 @@ func (g *Agent) startAttempts() {
 	}
 }
 
+// executorFor returns the executor of an attempt whose turn it is. If the worker cannot run the attempt, it returns or
+// ends it, and the result is nil.
+func (g *Agent) executorFor(a *attempts.Attempt) Executor {
+	kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
+	switch e := g.executors[kind]; {
+	case g.outlasts(a):
+		g.tracker.Decline(a)
+	case a.Work == nil:
+		g.refuse(a, "the worker cannot decode the task")
+	case e == nil: // the leader sends attempts only to workers that have their capabilities
+		g.refuse(a, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
+	default:
+		return e
+	}
+	return nil
+}
+
+// occupy gives an attempt its slot and its resources.
+func (g *Agent) occupy(a *attempts.Attempt) {
+	g.running++
+	if a.Pooled {
+		g.pooled++
+	} else {
+		g.bookings.book(a)
+	}
+}
+
+// vacate is the opposite of occupy.
+func (g *Agent) vacate(a *attempts.Attempt) {
+	g.running--
+	if a.Pooled {
+		g.pooled--
+	} else {
+		g.bookings.release(a)
+	}
+}
+
 // start starts an attempt. It returns false if the executor is not ready.
 func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
 	x := e.Prepare(a)
 	if x == nil {
 		return false
 	}
-	g.running++
-	g.bookings.book(a)
+	g.occupy(a)
 	g.tracker.Start(a, x, time.Now())
 	g.noteStart(a)
 	x.Start(a)
@@ -93,8 +128,7 @@ func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why 
 // Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The
 // caller must hold the lock, and then call Dispatch.
 func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
-	g.running--
-	g.bookings.release(a)
+	g.vacate(a)
 	g.tracker.Finish(a, r, time.Now())
 }
 
@@ -109,14 +143,18 @@ func (g *Agent) Return(a *attempts.Attempt) {
 // Unstart is like Finish, but lets the attempt wait for a slot again, because its execution did not
 // begin. The attempt must not have been discarded.
 func (g *Agent) Unstart(a *attempts.Attempt) {
-	g.running--
-	g.bookings.release(a)
+	g.vacate(a)
 	g.tracker.Unstart(a, time.Now())
 }
 
 // ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold the
 // lock.
-func (g *Agent) ReturnWaiting() { g.tracker.ReturnWaiting(time.Time{}) }
+func (g *Agent) ReturnWaiting() {
+	g.tracker.ReturnWaiting(time.Time{})
+	for _, p := range g.tracker.Pools() {
+		g.tracker.ReturnWaitingIn(p, time.Time{})
+	}
+}
 
 // Withhold takes n slots out of use, because something still runs in them although its attempt has
 // ended. A negative n gives slots back. The caller must hold the lock, and then call Dispatch.

@@ -30,13 +30,14 @@ const (
 	Token    Kind = "token"    // the token of a schedule or worker expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
+	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
 	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
 	Failed   Kind = "failed"   // tasks have failed for good
 	Lost     Kind = "lost"     // a limit has removed failed tasks before the end of their retention period
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Slow, Retrying, Failed, Lost}
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Slow, Slots, Retrying, Failed, Lost}
 
 // The points at which a state becomes a problem.
 const (
@@ -63,6 +64,8 @@ type Facts struct {
 	IdleJobs []IdleJob
 	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
 	ExpiredFailures map[string]ExpiredFailures
+	// SlotHolders has a list for the ID of each worker.
+	SlotHolders map[string][]SlotHolder
 	// LostUsers names what has lost chunks, as in "job render".
 	LostUsers []string
 }
@@ -89,6 +92,7 @@ func Find(facts Facts) []*api.Problem {
 	f.asideWorkers()
 	f.jobs()
 	f.stalledJobs()
+	f.heldSlots()
 	f.failures()
 	f.lostFailures()
 	f.expiredFailures()

@@ -33,6 +33,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
+		f.SlotHolders = slotHolders(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		addToken := func(id string) {
 			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {
@@ -50,6 +51,20 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	})
 	v.Problems, v.Examined = trouble.Find(f), true
 	return nil
+}
+
+// slotHolders returns Facts.SlotHolders at a log time. A token with patterns sees only the deployments of calls that it sees.
+func slotHolders(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]trouble.SlotHolder {
+	byWorker := map[string][]trouble.SlotHolder{}
+	for _, w := range s.Workers() {
+		for _, t := range w.SlotHolders(now) {
+			if limited == nil || limited.CoversTask(t).Code == scheduler.OK {
+				d := t.Deployment()
+				byWorker[w.ID] = append(byWorker[w.ID], trouble.SlotHolder{Deployment: d.Pattern, Slots: d.Slots})
+			}
+		}
+	}
+	return byWorker
 }
 
 // expiredFailures adds up the expired failures of each queue. A token with patterns sees only its own.

@@ -183,7 +183,7 @@ func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
 // bucketAvoiding returns the bucket that differs from b only in its rules.
 func (p *Placement) bucketAvoiding(b *bucket, rules []Avoid) *bucket {
 	sub := b.subqueue
-	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.request))
+	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.request), sub.needs.pool)
 	return p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job, sub.share}, b.key)
 }
 
@@ -247,12 +247,12 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 	if !isUnwanted(chosen) {
 		return chosen
 	}
-	best := chosen
+	best, o := chosen, t.Pool()
 	consider := func(w *Worker, hasRoom bool) {
 		if !hasRoom || isUnwanted(w) {
 			return
 		}
-		if best == chosen || w.freeSlots() > best.freeSlots() || w.freeSlots() == best.freeSlots() && w.ID < best.ID {
+		if best == chosen || w.isFreerThan(best, o) {
 			best = w
 		}
 	}
@@ -263,7 +263,7 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 		return best
 	}
 	for _, m := range t.group().open {
-		consider(m.Worker, m.hasRoom())
+		consider(m.Worker, m.hasRoomIn(o))
 	}
 	return best
 }

@@ -35,7 +35,7 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 	}
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
 		sub := from.subqueue
-		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.request))
+		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.request), sub.needs.pool)
 		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job, sub.share}, from.key)
 	}
 	p.move(t, c.to)

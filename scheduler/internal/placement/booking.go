@@ -30,7 +30,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
 	if !b.Shared {
-		b.Worker.count(b.Task.request(), 1)
+		b.Worker.count(b.Task, 1)
 	}
 	if !b.Shared || p.exact { // Busy may have changed
 		b.Worker.updateMembers()
@@ -55,7 +55,7 @@ func (p *Placement) Release(b Booking, served uint64) {
 		})
 	}
 	if !b.Shared {
-		b.Worker.count(b.Task.request(), -1)
+		b.Worker.count(b.Task, -1)
 	}
 	b.Worker.updateMembers()
 	p.noteGain(b.Worker)
@@ -64,8 +64,15 @@ func (p *Placement) Release(b Booking, served uint64) {
 	}
 }
 
-// count adds a slot with a request to the bookings of the worker, or removes it if by is -1.
-func (w *Worker) count(r *request, by int) {
+// count adds the slot of a task to the bookings of the worker, or removes it if by is -1.
+func (w *Worker) count(t *Task, by int) {
+	if o := t.Pool(); !o.IsOrdinary() {
+		use := w.pools[o.Name]
+		use.load += by
+		w.setUse(o.Name, use)
+		return
+	}
+	r := t.request()
 	w.load += by
 	if r != nothing {
 		w.requests += by

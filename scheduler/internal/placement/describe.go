@@ -82,6 +82,8 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 		return r
 	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
 		r = waiting.Reason{Code: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
+	case !sub.pool().IsOrdinary() && sub.needs.served:
+		r = waiting.Reason{Code: waiting.Busy, Text: fmt.Sprintf("a slot of its deployment, all are busy (--slots %d)", sub.pool().Slots)}
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		r.Text = sub.needs.missing(p.workers)
 		r.Code, r.Remedy = sub.needs.cause(p.workers)

@@ -12,7 +12,8 @@
 //
 // worker.go decides whether a task fits on a worker, and booking.go counts what attempts use. group.go
 // keeps the workers in groups by the needs that they satisfy, and member.go finds the best one of a group. avoid.go keeps
-// tasks from the workers on which they fail, and spare.go finds room that no candidate wants.
+// tasks from the workers on which they fail, and spare.go finds room that no candidate wants. pool.go gives some tasks
+// slots of their own.
 //
 // # The tree of heaps
 //

@@ -10,7 +10,8 @@ import (
 // needsSet is a set of needs that live tasks have, or a spare one.
 type needsSet struct {
 	needs     []string
-	avoids    *avoidance  // nil unless its tasks avoid workers
+	avoids    *avoidance // nil unless its tasks avoid workers
+	pool      Pool
 	key       string      // see needsKey
 	subqueues []*subqueue // one for each queue, request and job with such tasks; none in a spare set
 	group     *workerGroup
@@ -21,8 +22,9 @@ type needsSet struct {
 // every worker, and tasks that run one after the other would each need a new one.
 const maxSpareSets = 16
 
-// workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers.
+// workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers and pool.
 type workerGroup struct {
+	pool      Pool               // of all its sets
 	workers   []*Worker          // by ID
 	open      heap.Heap[*member] // see member.go
 	takers    int                // workers that accept tasks, now or when they have a free slot
@@ -39,8 +41,8 @@ type workerGroup struct {
 func needsKey(needs []string) string { return strings.Join(needs, "\x00") }
 
 // openNeedsSet returns a set, and creates it if necessary. avoids can be nil.
-func (p *Placement) openNeedsSet(needs []string, avoids *avoidance) *needsSet {
-	key := needsKey(needs) + avoids.key()
+func (p *Placement) openNeedsSet(needs []string, avoids *avoidance, o Pool) *needsSet {
+	key := o.key() + needsKey(needs) + avoids.key()
 	set := p.needsSets[key]
 	if set != nil {
 		return set
@@ -49,7 +51,7 @@ func (p *Placement) openNeedsSet(needs []string, avoids *avoidance) *needsSet {
 		set = p.spareSets[i]
 		p.spareSets = slices.Delete(p.spareSets, i, i+1)
 	} else {
-		set = &needsSet{needs: needs, avoids: avoids, key: key}
+		set = &needsSet{needs: needs, avoids: avoids, pool: o, key: key}
 		p.moveSet(set, p.groupFor(set))
 	}
 	if avoids != nil {
@@ -94,15 +96,19 @@ func (p *Placement) groupFor(set *needsSet) *workerGroup {
 			fit = append(fit, w)
 		}
 	}
-	if i := slices.IndexFunc(p.groups, func(g *workerGroup) bool { return slices.Equal(g.workers, fit) }); i >= 0 {
+	if i := slices.IndexFunc(p.groups, func(g *workerGroup) bool { return g.is(fit, set.pool) }); i >= 0 {
 		return p.groups[i]
 	}
-	return p.newGroup(fit)
+	return p.newGroup(fit, set.pool)
+}
+
+func (g *workerGroup) is(workers []*Worker, o Pool) bool {
+	return g.pool == o && slices.Equal(g.workers, workers)
 }
 
 // newGroup creates a group of workers, which must be sorted by ID. It must get a set of needs.
-func (p *Placement) newGroup(workers []*Worker) *workerGroup {
-	g := &workerGroup{}
+func (p *Placement) newGroup(workers []*Worker, o Pool) *workerGroup {
+	g := &workerGroup{pool: o}
 	for _, w := range workers {
 		g.add(w)
 	}
@@ -150,7 +156,7 @@ func (p *Placement) joinGroups(w *Worker) {
 			continue
 		}
 		if len(fit) < len(g.sets) {
-			g = p.newGroup(g.workers)
+			g = p.newGroup(g.workers, g.pool)
 			for _, set := range fit {
 				p.moveSet(set, g)
 			}
@@ -165,7 +171,7 @@ func (p *Placement) leaveGroups(w *Worker) {
 	for len(w.members) > 0 {
 		g := w.members[0].group
 		g.remove(w)
-		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && slices.Equal(o.workers, g.workers) })
+		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && o.is(g.workers, g.pool) })
 		if i < 0 {
 			continue
 		}
@@ -188,7 +194,7 @@ func (p *Placement) reopenGroups() {
 // updateGroups returns the groups of a worker to their heap if the worker has room now.
 func (p *Placement) updateGroups(w *Worker) {
 	for _, m := range w.members {
-		if g := m.group; g.full && w.hasRoom() {
+		if g := m.group; g.full && w.hasRoomIn(g.pool) {
 			g.full = false
 			p.updateGroup(g)
 		}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -21,12 +22,14 @@ type member struct {
 	heapIndex   heap.Position // in group.open
 }
 
-// Before orders workers by their free slots, the most first, and then by ID.
-func (m *member) Before(o *member) bool {
-	if mine, other := m.freeSlots(), o.freeSlots(); mine != other {
+func (m *member) Before(o *member) bool { return m.isFreerThan(o.Worker, m.group.pool) }
+
+// isFreerThan orders workers by their free slots in a pool, the most first, and then by ID.
+func (w *Worker) isFreerThan(o *Worker, pool Pool) bool {
+	if mine, other := w.freeIn(pool), o.freeIn(pool); mine != other {
 		return mine > other
 	}
-	return m.ID < o.ID
+	return w.ID < o.ID
 }
 
 func (m *member) Position() *heap.Position { return &m.heapIndex }
@@ -51,7 +54,7 @@ func (m *member) set(takes, hasRoom bool, reserved *request) {
 }
 
 func (m *member) update() {
-	m.set(m.takes(), m.hasRoom(), m.reserved)
+	m.set(m.takes(), m.hasRoomIn(m.group.pool), m.reserved)
 	if m.group.index != nil {
 		m.updateIndex()
 	}
@@ -102,7 +105,7 @@ func (g *workerGroup) has(w *Worker) bool { return w.memberOf(g) != nil }
 func (g *workerGroup) freest() *Worker {
 	for len(g.open) > 0 {
 		m := g.open[0]
-		if m.hasRoom() {
+		if m.hasRoomIn(g.pool) {
 			return m.Worker
 		}
 		heap.Remove(&g.open, m)
@@ -114,7 +117,8 @@ func (g *workerGroup) freest() *Worker {
 // each of them, because few tasks must run alone.
 func (g *workerGroup) leastLoaded() (best *Worker) {
 	for _, m := range g.open {
-		if m.hasRoom() && (best == nil || m.load < best.load || m.load == best.load && m.ID < best.ID) {
+		isLess := best == nil || cmp.Or(cmp.Compare(m.LoadIn(g.pool), best.LoadIn(g.pool)), cmp.Compare(m.ID, best.ID)) < 0
+		if isLess && m.hasRoomIn(g.pool) {
 			best = m.Worker
 		}
 	}

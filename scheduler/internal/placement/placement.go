@@ -55,7 +55,7 @@ type Placement struct {
 func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
 		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
-	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil)}, nil)
+	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil, Pool{})}, nil)
 	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
 	p.claimants.limiter.queue = p.claimants
 	return p
@@ -172,7 +172,7 @@ func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 	if prefer.Alone {
 		best = g.leastLoaded()
 	}
-	if h := prefer.Holder; h != nil && g.has(h) && h.hasRoom() && (h.freeSlots() > 0 || best.freeSlots() <= 0) {
+	if h := prefer.Holder; h != nil && g.has(h) && h.hasRoomIn(g.pool) && g.keeps(h, best) {
 		return h
 	}
 	return best

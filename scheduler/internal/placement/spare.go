@@ -55,6 +55,9 @@ func (w *Worker) isAwaited(b, booked *bucket, now int64) bool {
 		limited = true
 	}
 	g, r := b.subqueue.needs.group, b.subqueue.request
+	if o := b.subqueue.pool(); !o.IsOrdinary() { // a second attempt has an ordinary slot
+		return limited && slices.ContainsFunc(g.workers, func(other *Worker) bool { return other.hasRoomIn(o) })
+	}
 	if r == nil {
 		r = nothing
 	}

@@ -22,6 +22,7 @@ type Demand struct {
 	Share    Share
 	Request  Request
 	Avoid    []Avoid // see avoid.go
+	Pool     Pool    // see pool.go
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.
@@ -38,7 +39,8 @@ func (p *Placement) Join(t *Task, d Demand) {
 
 func (p *Placement) bucketFor(d Demand) *bucket {
 	r, j, s := p.openRequest(&d.Request), p.openJob(d.JobLimit), p.openShare(d.Share)
-	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == nil && len(d.Avoid) == 0 {
+	takesAnySlot := len(d.Needs) == 0 && len(d.Avoid) == 0 && d.Pool.IsOrdinary()
+	if takesAnySlot && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == nil {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -49,7 +51,8 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	if d.Key != "" {
 		k = p.openKey(q, d.Key)
 	}
-	return p.openBucket(subqueueKey{q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, j, s}, k)
+	set := p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r), d.Pool)
+	return p.openBucket(subqueueKey{queue: q, needs: set, request: r, job: j, share: s}, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing

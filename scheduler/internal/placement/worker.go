@@ -32,6 +32,8 @@ type Worker struct {
 	members     []*member     // one for each group to which it belongs
 	marks       []Mark        // see avoid.go
 	hasHandlers bool          // offers handlers, so it runs no cells
+
+	pools map[string]poolUse // by name, see pool.go
 }
 
 // Capacity is the amount of work that a worker takes.
@@ -86,14 +88,19 @@ func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 // slot from a candidate with a request. Neither it nor the others in the slot can have a request.
 func (w *Worker) CanFollow(t *Task) bool {
 	unlimited := !t.Limited() && !t.HasClaim()
-	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
+	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.keepsFromRequest(t)
+}
+
+// keepsFromRequest reports whether a candidate with a request may want the slot of a task.
+func (w *Worker) keepsFromRequest(t *Task) bool {
+	return t.Pool().IsOrdinary() && w.in.wanted(w)
 }
 
 // CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its request,
 // as one of at most ahead tasks for each slot.
 func (w *Worker) CanQueue(t *Task, ahead int) bool {
 	suits := t.group().has(w) && w.serves(t.request(), w.in.now)
-	return suits && w.accepts() && w.reserved == nil && w.load < int(w.capacity.Slots)*(1+ahead)
+	return suits && w.accepts() && w.reserved == nil && w.LoadIn(t.Pool()) < w.SlotsIn(t.Pool())*(1+ahead)
 }
 
 // ---- changes ----

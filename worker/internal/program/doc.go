@@ -35,6 +35,8 @@
 // keeps one object from changing another. If a process that has served other namespaces crashes, lacks memory or keeps a
 // goroutine, the attempt begins again in a new one.
 //
+// A deployment with slots of its own gets further processes while its calls wait, as far as the memory holds them (slots.go).
+//
 // # Trust
 //
 // A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only

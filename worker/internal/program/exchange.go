@@ -119,7 +119,9 @@ func (c *exchange) converse() (spent bool, err error) {
 		if c.attempt.Reserved > 0 {
 			budget = nil // attempts that hold memory and wait for more could block each other
 		}
+		c.reads.Add(1)
 		t, body, reserved, err := c.link.Read(c.frameLimit(), budget)
+		c.reads.Add(1)
 		if t == protocol.FrameResponse {
 			c.attempt.Reserved += reserved
 			return c.takeResponse(body)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/sys/stack"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
@@ -43,6 +44,7 @@ type execution struct {
 	// The agent's lock guards these fields. The goroutine of the execution can read process without it.
 	process      *process // nil unless the attempt has one that has started
 	interruption subprocess.Interruption
+	use          slotUse
 }
 
 // Start implements agent.Execution.
@@ -76,6 +78,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 	case x.request.Call != "":
 		x.attach(x.takeIdle(x.identity))
 	}
+	x.takeSlot()
 	x.freeBookedMemory()
 	x.Go(x.run)
 }
@@ -124,6 +127,7 @@ func (x *execution) interrupt(reason subprocess.Interruption) {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
+	stack.Grow()
 	defer x.cancel()
 	var report attempts.Report
 	f, err := x.callAll()
@@ -140,6 +144,7 @@ func (x *execution) run() {
 	x.Agent.Lock()
 	defer x.Agent.Unlock()
 	p, applied := x.detach(), x.attempt.State == attempts.Running
+	x.leaveSlot()
 	x.attempt.End(report)
 	if p != nil {
 		x.keepProcess(p, applied)
@@ -154,6 +159,7 @@ func (x *execution) keepProcess(p *process, applied bool) {
 		p.receiver.settle(x.method, x.attempt.Namespace, applied)
 		x.share(p)
 	}
+	p.inOwnSlot = x.attempt.Pooled
 	p.link.Reset()
 	x.putIdle(p)
 	if p.receiver != nil && x.method.removes {

@@ -50,11 +50,18 @@ type Executor struct {
 	idle      []*process // the one that has waited longest comes first; the agent's lock guards it
 	objects   objects    // the agent's lock guards them
 	bindings  bindings
+
+	// For deployments with slots, see slots.go. The agent's lock guards these fields.
+	own           map[string]*ownSlots
+	probes        probes
+	slotProcesses int // greatest number of their processes
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
 	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receivers: openfiles.Current().Receivers()}
+	e.own = map[string]*ownSlots{}
+	e.slotProcesses = max(openfiles.Current().SlotProcesses(), cfg.Slots)
 	cfg.Dir.OnFull(e.closeIdle)
 	return e
 }
@@ -79,9 +86,12 @@ func (e *Executor) Capabilities() []string {
 }
 
 // Prepare implements agent.Executor.
-func (e *Executor) Prepare(*attempts.Attempt) agent.Execution {
+func (e *Executor) Prepare(a *attempts.Attempt) agent.Execution {
 	if e.Closing() {
 		return nil
+	}
+	if a.Pooled {
+		return e.prepareInSlots(a)
 	}
 	return &execution{Executor: e}
 }
@@ -94,8 +104,9 @@ func (e *Executor) Run(ctx context.Context) {
 
 // Tick implements agent.Service. It also ends processes that have waited too long or do not rest.
 func (e *Executor) Tick(now time.Time) {
-	e.Agent.Lock()
-	e.dropIdle(func(p *process) bool { return e.hasExpired(p, now) })
-	e.Agent.Unlock()
 	e.Base.Tick(now)
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
+	e.dropIdle(func(p *process) bool { return e.hasExpired(p, now) })
+	e.reviewSlots(now)
 }

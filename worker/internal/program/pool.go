@@ -95,7 +95,13 @@ func (e *Executor) surplus(newest *process) *process {
 	if newest.receiver != nil {
 		left = perReceiver
 	}
+	var oldest *process
+	ordinary := 0 // trimIdle limits the others
 	for _, p := range slices.Backward(e.idle) {
+		if !p.inOwnSlot {
+			oldest = p
+			ordinary++
+		}
 		isAlike := p.identity.namespace == newest.identity.namespace && p.identity.receiver == newest.identity.receiver
 		if !isAlike || p.identity.isShared() {
 			continue
@@ -105,8 +111,8 @@ func (e *Executor) surplus(newest *process) *process {
 		}
 		left--
 	}
-	if len(e.idle) > places+e.receivers {
-		return e.idle[0]
+	if ordinary > places+e.receivers {
+		return oldest
 	}
 	return nil
 }

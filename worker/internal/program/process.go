@@ -60,7 +60,12 @@ type process struct {
 	hiddenAt  time.Time             // when watch has last measured the deleted files
 	exceeded  atomic.Pointer[error] // the program has written too much, and was killed
 
-	idleSince time.Time // the agent's lock guards it
+	reads atomic.Uint64 // counts the beginning and the end of each wait for a frame of a call
+
+	// The agent's lock guards these fields.
+	idleSince time.Time
+	inOwnSlot bool          // its last call had a slot of its deployment
+	sample    sandbox.Usage // the last one
 }
 
 // start starts the child of a process that has its executable and its folder.
@@ -174,8 +179,8 @@ func (p *process) rest() bool {
 
 // Sample implements runner.Process.
 func (p *process) Sample() (cpu time.Duration, memory int64) {
-	used := p.child.Usage()
-	return used.CPU, used.Memory
+	p.sample = p.child.Usage()
+	return p.sample.CPU, p.sample.Memory
 }
 
 // usable reports whether the child has neither ended nor had a signal from outside, which it could remember.

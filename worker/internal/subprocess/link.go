@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"farm/internal/base/sys/headroom"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
@@ -244,6 +246,14 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 		reserved = 0
 	}
 	return t, body, reserved, err
+}
+
+// IsSilent reports whether the pipe from the child is open and empty. Any goroutine can call it.
+func (l *Link) IsSilent() (silent bool) {
+	err := l.responses.raw.Control(func(fd uintptr) {
+		silent = allEmpty([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}})
+	})
+	return err == nil && silent
 }
 
 // ReadFull reads bytes that follow a frame.

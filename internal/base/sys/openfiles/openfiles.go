@@ -33,6 +33,8 @@ const (
 	IdlePrograms = 2
 	// MaxReceivers is the greatest result of Limit.Receivers.
 	MaxReceivers = 64
+	// maxSlotProcesses is the greatest result of Limit.SlotProcesses. Each needs up to two threads of the worker, and Go permits 10,000.
+	maxSlotProcesses = 2048
 	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.
 	Bundles = 4
 	// perSupervisor counts the connection to the supervisor of commands, and its handle.
@@ -65,6 +67,10 @@ func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 // Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms for each slot. Their
 // files are a sixty-fourth of the limit.
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
+
+// SlotProcesses returns the number of processes for the slots of all deployments. Like those of Receivers, their files come from
+// the node's own part. They are at most a sixteenth of the limit, and a low limit leaves next to none.
+func (l Limit) SlotProcesses() int { return (l - 2*Least).share(16*PerProgram, maxSlotProcesses) }
 
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }
 

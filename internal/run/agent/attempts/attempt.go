@@ -46,9 +46,11 @@ type Attempt struct {
 	Started   time.Time
 	Base      uint64 // version of the namespace before the attempt; for a transaction, the sum of its versions
 
+	Pooled      bool // it uses a slot of its deployment, see Pool
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
 
 	execution    Execution // nil before the start
+	pool         *Pool     // nil before the start, and unless it is Pooled
 	report       Report
 	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
 	position     uint64     // position among all arrivals and reports

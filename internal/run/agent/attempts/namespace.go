@@ -35,12 +35,12 @@ type CachedNamespace struct {
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	recent       *list.Element
 
-	queue       []*Attempt // waiting attempts, in the leader's order
-	running     *Attempt
-	unsettled   []*Attempt // reported attempts without an answer, in the order in which they ran
-	blockedBy   *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
-	inSlotQueue bool
-	queuedAt    time.Time // time when it entered the slot queue
+	queue     []*Attempt // waiting attempts, in the leader's order
+	running   *Attempt
+	unsettled []*Attempt // reported attempts without an answer, in the order in which they ran
+	blockedBy *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
+	waitsIn   *slotQueue // nil unless it waits for a slot
+	queuedAt  time.Time  // time when it entered the slot queue
 }
 
 // ItemDelta contains the changed and the deleted items of a namespace. Delete is sorted.

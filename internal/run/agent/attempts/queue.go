@@ -55,28 +55,36 @@ func (q *slotQueue) filter(keep func(candidate) bool) {
 
 // enqueue adds a namespace to the slot queue if an attempt in it can start.
 func (t *Tracker) enqueue(ns *CachedNamespace) {
-	if ns.inSlotQueue || !ns.canStart() {
+	if !ns.canStart() {
 		return
 	}
-	ns.inSlotQueue, ns.queuedAt = true, t.now
-	t.queue.push(candidate{namespace: ns}, false)
+	if q := t.queueFor(ns.queue[0]); ns.waitsIn != q { // its entry in another queue no longer counts
+		ns.waitsIn, ns.queuedAt = q, t.now
+		q.push(candidate{namespace: ns}, false)
+	}
 }
 
-// Next removes the next attempt from the slot queue. It returns nil if no attempt can start.
+// Next removes the next attempt from the queue for ordinary slots. It returns nil if no attempt can start.
 // The caller must then call Start or Requeue.
-func (t *Tracker) Next() *Attempt {
+func (t *Tracker) Next() *Attempt { return t.next(&t.queue) }
+
+func (t *Tracker) next(q *slotQueue) *Attempt {
 	for {
-		c, ok := t.queue.pop()
+		c, ok := q.pop()
 		if !ok {
 			return nil
 		}
-		if ns := c.namespace; ns != nil {
-			ns.inSlotQueue = false
-			if ns.canStart() {
+		switch ns := c.namespace; {
+		case ns == nil:
+			if c.attempt.State == Waiting {
+				return c.attempt
+			}
+		case ns.waitsIn == q:
+			ns.waitsIn = nil
+			if ns.canStart() && t.queueFor(ns.queue[0]) == q {
 				return ns.queue[0]
 			}
-		} else if c.attempt.State == Waiting {
-			return c.attempt
+			t.enqueue(ns) // its first attempt may have changed
 		}
 	}
 }
@@ -84,8 +92,8 @@ func (t *Tracker) Next() *Attempt {
 // Requeue puts an attempt from Next back to the front of the slot queue.
 func (t *Tracker) Requeue(a *Attempt) {
 	if ns := a.Namespace; ns != nil {
-		ns.inSlotQueue = true
-		t.queue.push(candidate{namespace: ns}, true)
+		ns.waitsIn = t.queueFor(a)
+		ns.waitsIn.push(candidate{namespace: ns}, true)
 		return
 	}
 	t.queue.push(candidate{attempt: a}, true)
@@ -94,6 +102,10 @@ func (t *Tracker) Requeue(a *Attempt) {
 // Start records that an attempt from Next has started.
 func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 	a.State, a.execution, a.Started = Running, e, now
+	if a.Pooled {
+		a.pool = t.poolOf(a)
+		a.pool.running++
+	}
 	if ns := a.Namespace; ns != nil {
 		ns.queue[0] = nil // an idle namespace would keep its last attempt in memory
 		ns.queue = ns.queue[1:]
@@ -106,6 +118,7 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 // Unstart lets an attempt wait again, because its execution did not begin.
 func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 	a.State = Waiting
+	a.leaveSlot()
 	if ns := a.Namespace; ns != nil {
 		ns.running = nil
 		ns.insert(a)
@@ -114,33 +127,13 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 	t.Requeue(a)
 }
 
-// ReturnWaiting returns the attempts that have waited for a slot since before a time. The
+// ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
 // zero time means all. All attempts of a namespace are returned together, because they
 // cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
 // that its move would take.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
-	t.queue.filter(func(c candidate) bool {
-		if a := c.attempt; a != nil {
-			if a.State == Waiting && late(a.queuedAt) {
-				t.Return(a)
-			}
-			return a.State == Waiting
-		}
-		ns := c.namespace
-		var stay time.Duration
-		if !t.Draining {
-			stay = ns.moveTime()
-		}
-		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
-			return true
-		}
-		ns.inSlotQueue = false
-		if ns.canStart() {
-			t.returnQueue(ns)
-		}
-		return false
-	})
+	t.returnLate(&t.queue, before)
 	if !t.Draining {
 		return
 	}
@@ -154,6 +147,35 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 			t.Return(a)
 		}
 	}
+}
+
+// returnLate is the part of ReturnWaiting for the candidates of one queue.
+func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
+	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
+	q.filter(func(c candidate) bool {
+		if a := c.attempt; a != nil {
+			if a.State == Waiting && late(a.queuedAt) {
+				t.Return(a)
+			}
+			return a.State == Waiting
+		}
+		ns := c.namespace
+		if ns.waitsIn != q {
+			return false
+		}
+		var stay time.Duration
+		if !t.Draining {
+			stay = ns.moveTime()
+		}
+		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
+			return true
+		}
+		ns.waitsIn = nil
+		if ns.canStart() {
+			t.returnQueue(ns)
+		}
+		return false
+	})
 }
 
 func (t *Tracker) returnQueue(ns *CachedNamespace) {

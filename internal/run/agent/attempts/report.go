@@ -15,6 +15,7 @@ const minBacklog = 2
 // has its new content at once, and the next attempt does not wait for the leader.
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
+	a.leaveSlot()
 	ns, wanted := a.Namespace, a.State == Running
 	if !wanted || ns == nil && !r.hasUpload() {
 		r.release()
@@ -91,13 +92,14 @@ func (t *Tracker) send(a *Attempt) bool {
 	}
 	blocksSeries := a.waitsForCommit && a.follower != nil
 	mayWait := !a.urgent && !blocksSeries
+	hasWorkAhead := func() bool { return t.waitingBeside(a) >= backlog || a.hasBacklog(backlog) }
 	switch {
 	case a.sent:
 		return true
 	case r.hasUpload() && !a.uploaded:
 		t.queueUpload(a)
 		return false
-	case mayWait && (t.queue.len() >= backlog || a.hasBacklog(backlog)):
+	case mayWait && hasWorkAhead():
 		t.held++
 		t.out.ReportSoon(r.Complete)
 	default:

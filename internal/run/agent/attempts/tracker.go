@@ -38,8 +38,9 @@ type Tracker struct {
 	now         time.Time // time of the current step
 	attempts    map[Key]*Attempt
 	nameBytes   int
-	position    uint64 // position of the last arrival or report
-	queue       slotQueue
+	position    uint64    // position of the last arrival or report
+	queue       slotQueue // for the ordinary slots
+	pools       []*Pool
 	held        int // reports since the last one that could not wait
 	jobSpecs    jobSpecCache
 	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
@@ -146,6 +147,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
 	}
+	a.Pooled = in.Slots > 0 && in.Namespace != ""
 	if in.Namespace != "" && !t.placeInNamespace(a) {
 		t.Return(a)
 		t.out.Forgot(in.Namespace)

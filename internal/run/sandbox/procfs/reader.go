@@ -3,6 +3,7 @@ package procfs
 import (
 	"bytes"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -87,6 +88,24 @@ func (r *Reader) CPU() time.Duration {
 	}
 	defer r.mu.Unlock()
 	return processorTime(r.pid)
+}
+
+// Sleeps reports whether no thread of the child runs, or waits for a processor or a disk.
+func (r *Reader) Sleeps() bool {
+	if !r.lock() {
+		return false
+	}
+	pid := r.pid
+	r.mu.Unlock() // the other methods must not wait for so many files
+	before := r.CPU()
+	for _, thread := range Numbers(Path(pid, "task")) {
+		stat := Read(Path(pid, "task/"+strconv.Itoa(thread)+"/stat"))
+		state := stat[bytes.LastIndexByte(stat, ')')+1:] // the name can contain anything
+		if !bytes.HasPrefix(state, []byte(" S")) {
+			return false
+		}
+	}
+	return before > 0 && r.CPU() == before // otherwise the work may have passed to a thread that the loop had seen
 }
 
 // ResetPeak lowers Status.Peak to Status.Resident. It reports whether the system permits that.

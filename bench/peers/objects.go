@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// counterVariable has the path of the compiled command counter. Only the copy of this command that runs in the network
+// namespace has that variable.
+const counterVariable = "PEERS_COUNTER"
+
+// compareObjects measures deployed objects and the virtual objects of Restate, both over HTTP and on three nodes.
+func (s *settings) compareObjects(ctx context.Context) error {
+	if s.restate == "" {
+		return errors.New("-restate must name bin/restate-server of the npm package @restatedev/restate-server-linux-x64")
+	}
+	counter := os.Getenv(counterVariable)
+	if counter == "" {
+		return s.repeatOnLoopback(ctx)
+	}
+	var titles []string
+	for _, l := range loads {
+		titles = append(titles, l.name)
+	}
+	t := newTable("calls of objects per second", titles...)
+	for round := range s.rounds {
+		rates, err := s.measureRestate(ctx, filepath.Join(s.dir, fmt.Sprint("restate", round)), counter)
+		if err != nil {
+			return err
+		}
+		t.add("Restate", rates...)
+		for i, farm := range s.farms {
+			c := contender{build: farm, dir: filepath.Join(s.dir, fmt.Sprint("farm", i, "-", round))}
+			if rates, err = c.measureObjects(ctx); err != nil {
+				return err
+			}
+			t.add(farm.name, rates...)
+		}
+	}
+	return t.print()
+}
+
+// repeatOnLoopback runs the case in a network namespace with nothing but loopback, which needs root. No server can then reach
+// the outside, and all ports are free.
+func (s *settings) repeatOnLoopback(ctx context.Context) error {
+	counter := filepath.Join(s.dir, "counter")
+	if _, err := output(command(ctx, ".", "go", "build", "-o", counter, "./counter")); err != nil {
+		return err
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := command(ctx, ".", "unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@" -only objects`, "sh", self)
+	cmd.Args = append(cmd.Args, os.Args[1:]...)
+	cmd.Env = append(cmd.Env, counterVariable+"="+counter)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	return cmd.Run()
+}
+
+// deployCounter leaves out the slots for a release that has none.
+const deployCounter = `slots=
+if "$farm" deploy --help | grep -q -- --slots; then slots='--slots 100'; fi
+"$farm" deploy --ns '*' $slots ./counter`
+
+// measureObjects returns the rates of all loads on a new farm.
+func (c contender) measureObjects(ctx context.Context) ([]float64, error) {
+	if err := os.CopyFS(filepath.Join(c.dir, "counter"), os.DirFS("../testdata/counter")); err != nil {
+		return nil, err
+	}
+	nodes, err := c.startNodes(ctx, devNodes)
+	defer stop(nodes...)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.shell(ctx, deployCounter); err != nil {
+		return nil, err
+	}
+	token, err := output(command(ctx, c.dir, c.path, "token", "create", "--role", "run", "bench"))
+	if err != nil {
+		return nil, err
+	}
+	return counters{url: "http://127.0.0.1:7501/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token))}.measure(ctx)
+}

@@ -1,0 +1,43 @@
+package trouble
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+const (
+	// idlePercent is the use of its processors below which the tasks of a worker mostly wait.
+	idlePercent = 25
+	// advisedSlots is the number that the remedy names for a deployment without slots.
+	advisedSlots = 100
+)
+
+// SlotHolder is a deployment whose calls have slots for which other calls wait.
+type SlotHolder struct {
+	Deployment string
+	Slots      uint32 // its own ones on each worker, or 0
+}
+
+// heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor time.
+func (f *finder) heldSlots() {
+	spare := map[SlotHolder]int64{} // thousandths of a CPU below idlePercent, on all workers together
+	for _, w := range f.Status.GetWorkers() {
+		for _, h := range f.SlotHolders[w.Id] {
+			usable := min(w.Slots, cmp.Or(w.Offers.GetCpus(), w.Slots))
+			spare[h] += int64(usable)*1000*idlePercent/100 - int64(w.UsedMillicpus)
+		}
+	}
+	byName := func(a, b SlotHolder) int { return cmp.Compare(a.Deployment, b.Deployment) }
+	for _, h := range slices.SortedFunc(maps.Keys(spare), byName) {
+		if spare[h] <= 0 {
+			continue
+		}
+		remedy := fmt.Sprintf(`if they wait for other servers, repeat its "farm deploy" with "--slots %d"`, advisedSlots)
+		if h.Slots > 0 {
+			remedy = fmt.Sprintf(`repeat its "farm deploy" with more than "--slots %d", or add workers`, h.Slots)
+		}
+		f.add(Slots, h.Deployment, remedy, "calls wait for slots in which the calls of the deployment %s hardly use the processors", h.Deployment)
+	}
+}

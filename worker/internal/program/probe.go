@@ -1,0 +1,104 @@
+package program
+
+import "time"
+
+// A probe looks for calls that wait, while further calls of their deployment cannot start. It asks the kernel for the state of
+// their threads. Processor time would not do, because a call on an overloaded machine gets little of it without waiting.
+
+// The pause before a probe doubles after each one that has found nothing, so that calls which never wait pay little.
+const (
+	shortestPause = time.Millisecond
+	longestPause  = 32 * time.Millisecond
+)
+
+// probes has the timing of the probes. The agent's lock guards it.
+type probes struct {
+	planned bool
+	pause   time.Duration
+}
+
+// probed is a call under a probe.
+type probed struct {
+	call     *execution
+	process  *process
+	asleep   bool
+	cpu      time.Duration
+	resident int64
+}
+
+// planProbe lets a probe follow soon. The caller must hold the lock.
+func (e *Executor) planProbe() {
+	if !e.probes.planned {
+		e.probes.planned = true
+		e.Go(e.probe)
+	}
+}
+
+// probe waits for its time, examines the computing calls, and starts further calls for those that are asleep.
+func (e *Executor) probe() {
+	e.Agent.Lock()
+	pause := max(e.probes.pause, shortestPause)
+	e.Agent.Unlock()
+	time.Sleep(pause)
+	calls, starts := e.callsToProbe()
+	for i := range calls {
+		c := &calls[i]
+		c.asleep = c.process.isAsleep()
+		if c.asleep {
+			c.cpu, c.resident = c.process.meter.CPU(), c.process.meter.Size().Resident
+		}
+	}
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
+	e.probes = probes{pause: min(2*pause, longestPause)}
+	if starts { // the call in a new process is likely to wait soon
+		e.probes.pause = 2 * shortestPause
+	}
+	for _, c := range calls {
+		if c.asleep && c.call.process == c.process {
+			c.noteWait()
+			e.probes.pause = shortestPause
+		}
+	}
+	e.Agent.Dispatch()
+}
+
+// callsToProbe returns the computing calls that keep others from starting. It also reports whether one still starts its process.
+func (e *Executor) callsToProbe() (calls []probed, starts bool) {
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
+	for _, s := range e.own {
+		if !s.refused {
+			continue
+		}
+		s.refused = false
+		for _, x := range s.calls {
+			switch {
+			case x.use.waits:
+			case x.process == nil:
+				starts = true
+			default:
+				calls = append(calls, probed{call: x, process: x.process})
+			}
+		}
+	}
+	return calls, starts
+}
+
+// noteWait lets a running call count as waiting. The caller must hold the lock.
+func (c probed) noteWait() {
+	x, s := c.call, c.call.use.slots
+	x.use.waits, x.use.cpu = true, c.cpu
+	s.computing--
+	s.trusted[x.request.Call] = trustedCalls
+	s.peak = max(s.peak, c.resident)
+}
+
+// isAsleep reports whether the process waits for something else than the worker or a processor. Any goroutine can call it.
+//
+// A process also sleeps when it has sent a frame. That frame is then still in the pipe, or the worker has ended its read.
+func (p *process) isAsleep() bool {
+	reads := p.reads.Load()
+	isReading := reads%2 == 1
+	return isReading && p.child.Reader().Sleeps() && p.link.IsSilent() && p.reads.Load() == reads
+}
