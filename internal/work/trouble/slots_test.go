@@ -1,0 +1,28 @@
+package trouble
+
+import (
+	"strings"
+	"testing"
+
+	"farm/api"
+)
+
+func TestHeldSlotsNeedIdleProcessors(t *testing.T) {
+	for _, c := range []struct {
+		millicpus, slots uint32
+		remedy           string
+	}{
+		{millicpus: 20, remedy: `with "--slots 100"`},
+		{millicpus: 20, slots: 7, remedy: `more than "--slots 7"`},
+		{millicpus: 1900},
+	} {
+		worker := &api.WorkerInfo{Id: "w", Slots: 16, Offers: &api.Resources{Cpus: 2}, UsedMillicpus: c.millicpus}
+		found := Find(Facts{Status: &api.Status{Workers: []*api.WorkerInfo{worker}},
+			SlotHolders: map[string][]SlotHolder{"w": {{Deployment: "a-*", Slots: c.slots}}}})
+		if len(found) != min(len(c.remedy), 1) {
+			t.Errorf("%+v: the problems are %v", c, found)
+		} else if c.remedy != "" && !strings.Contains(found[0].Remedy, c.remedy) {
+			t.Errorf("%+v: the remedy is %s", c, found[0].Remedy)
+		}
+	}
+}

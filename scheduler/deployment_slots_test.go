@@ -1,0 +1,188 @@
+package scheduler
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// slotFarm has the worker n1 with one ordinary slot, and the deployments slow-* with three slots and quick-* without any.
+type slotFarm struct{ *bank }
+
+func newSlotFarm(t *testing.T) slotFarm {
+	s := slotFarm{&bank{securedState: newSecuredState(t)}}
+	s.want(OK, "", &RaiseLevel{services})
+	s.addWorker("n1")
+	s.want(OK, "", uploadOf("v1"))
+	s.want(OK, s.admin, withSlots("slow-*", 0, 3))
+	s.want(OK, s.admin, withSlots("quick-*", 0, 0))
+	return s
+}
+
+func withSlots(pattern string, base uint64, slots uint32) *Deploy {
+	c := deployCommand(pattern, "v1", base, "A.Pay")
+	c.Deployment.Slots = slots
+	return c
+}
+
+func (s slotFarm) addWorker(id string) {
+	s.want(OK, "", &WorkerUp{Worker: id, Node: id, Incarnation: 1, Slots: 1, Has: runsEverything, Offer: Offer{Amounts: resources.Amounts{CPUs: 1}}})
+}
+
+// call submits one call to each of n objects. The tasks have the names of their objects.
+func (s slotFarm) call(prefix string, n int) {
+	for i := range n {
+		name := fmt.Sprint(prefix, i)
+		s.want(OK, s.admin, methodCall(name, name, "A.Pay", ""))
+	}
+}
+
+func (s slotFarm) wantAssigned(worker string, want int) {
+	s.t.Helper()
+	if got := s.Worker(worker).Assigned(); got != want {
+		s.t.Errorf("%s has %d attempts, want %d", worker, got, want)
+	}
+}
+
+func TestOwnSlotsAreBesideTheOrdinaryOnes(t *testing.T) {
+	s := newSlotFarm(t)
+	s.call("slow-", 9)
+	s.wantAssigned("n1", 3)
+	if got, want := s.WaitsFor(s.Task("slow-3")), "a slot of its deployment, all are busy (--slots 3)"; got != want {
+		t.Errorf("the call waits for %q, want %q", got, want)
+	}
+	whole := methodCall("whole", "slow-whole", "A.Pay", "")
+	whole.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
+	s.want(OK, s.admin, whole)
+	s.wantState("whole", Running)
+	if _, slots := s.Task("whole").OwnSlots(); slots != 0 {
+		t.Error("a call with resources has no ordinary slot")
+	}
+	s.report("slow-0", Complete{Status: Success, Duration: second})
+	s.wantState("slow-3", Running)
+	s.wantState("slow-4", Queued)
+	s.want(OK, "", &Return{Worker: "n1", Incarnation: 1, Attempts: []AttemptRef{{"slow-1", 1}}})
+	if got := s.Worker("n1").Average; got != initialAverage {
+		t.Errorf("the calls have changed the average of the ordinary slots to %d", got)
+	}
+	s.addWorker("n2")
+	s.wantAssigned("n2", 3)
+}
+
+func TestQuickCallsComeInAdvanceOfOwnSlots(t *testing.T) {
+	s := newSlotFarm(t)
+	s.call("slow-", 60)
+	for i := range 30 {
+		s.report(fmt.Sprint("slow-", i), Complete{Status: Success})
+	}
+	s.wantAssigned("n1", 30)
+	s.want(OK, s.admin, methodCall("call", "slow-30", "A.Pay", ""))
+	s.want(OK, s.admin, &Submit{ID: "cell", Namespace: "slow-30", Kind: Run})
+	s.wantState("call", Running)
+	s.wantState("cell", Queued) // it needs an ordinary slot
+}
+
+func TestNewVersionChangesTheSlots(t *testing.T) {
+	s := newSlotFarm(t)
+	s.call("slow-", 9)
+	s.want(OK, s.admin, withSlots("slow-*", 1, 5))
+	s.wantAssigned("n1", 5)
+	s.report("slow-0", Complete{Status: Success, Duration: second})
+	s.want(OK, s.admin, withSlots("slow-*", 2, 0))
+	if w := s.Worker("n1"); w.Busy() != 1 || len(w.averages) > 0 {
+		t.Errorf("the worker has %d busy slots and the averages %v", w.Busy(), w.averages)
+	}
+	both := withSlots("slow-*", 3, 5)
+	both.Deployment.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
+	s.want(Invalid, s.admin, both)
+}
+
+func TestPatternsOfAServiceShareTheirSlots(t *testing.T) {
+	s := newSlotFarm(t)
+	service := withSlots("a-*", 0, 3)
+	service.Others = []Deploy{*withSlots("b-*", 0, 3)}
+	s.want(OK, s.admin, service)
+	s.call("a-", 2)
+	s.call("b-", 2)
+	s.wantAssigned("n1", 3)
+}
+
+func TestLostWorkerCountsAgainstCallsInOwnSlots(t *testing.T) {
+	s := newSlotFarm(t)
+	s.call("slow-", 3)
+	s.call("quick-", 2)
+	s.want(OK, "", &WorkerLost{Worker: "n1", Incarnation: 1, Guess: true})
+	for id, want := range map[string]uint32{"slow-2": 1, "quick-0": 1, "quick-1": 0} {
+		if got := s.Task(id).Losses; got != want {
+			t.Errorf("%s has %d losses, want %d", id, got, want)
+		}
+	}
+}
+
+func TestSlotHolders(t *testing.T) {
+	s := newSlotFarm(t)
+	want := func(after int64, n int) {
+		t.Helper()
+		if got := s.Worker("n1").SlotHolders(s.Clock + after); len(got) != n {
+			t.Errorf("%d deployments hold slots, want %d", len(got), n)
+		}
+	}
+	s.call("slow-", 3)
+	s.want(OK, s.admin, methodCall("second", "slow-0", "A.Pay", ""))
+	want(longWait, 0)
+	s.call("slow-more", 1)
+	want(0, 0)
+	want(longWait, 1)
+	s.call("quick-", 60)
+	want(longWait, 2)
+}
+
+// randomStep returns a command for the present state, and its token.
+func (s slotFarm) randomStep(random *rand.Rand, id string) (c Command, by string) {
+	prefix := []string{"slow-", "quick-"}[random.IntN(2)]
+	name := fmt.Sprint(prefix, random.IntN(12))
+	switch head, step := s.Head(name), random.IntN(40); {
+	case step == 0:
+		d := s.DeploymentOf(name)
+		return withSlots(d.Pattern, d.Version, (d.Slots+1)%4), s.admin
+	case step < 3:
+		return &Submit{ID: id, Namespace: name, Kind: Run}, s.admin
+	case step < 10, head == nil, head.State != Running:
+		return methodCall(id, name, "A.Pay", ""), s.admin
+	case step == 10:
+		return &Return{Worker: head.Worker, Incarnation: 1, Attempts: []AttemptRef{{head.ID, head.Attempt}}}, ""
+	default:
+		return &Complete{Task: head.ID, Attempt: head.Attempt, Worker: head.Worker, Incarnation: 1, Epoch: head.Epoch, Status: Success}, ""
+	}
+}
+
+func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	running, loaded := newSlotFarm(t), newSlotFarm(t)
+	running.addWorker("n2")
+	loaded.addWorker("n2")
+	describe := func(s slotFarm) (b []byte) {
+		for _, w := range s.Workers() {
+			b = fmt.Appendln(b, w.averages, w.place.Load(), w.place.LoadIn(s.DeploymentOf("slow-").pool))
+			for _, x := range w.assigned() {
+				b = fmt.Append(b, x.ID, " ")
+			}
+		}
+		return b
+	}
+	for i := range 800 {
+		c, by := running.randomStep(random, fmt.Sprint("t", i))
+		running.want(OK, by, c)
+		if by != "" {
+			by = loaded.admin
+		}
+		loaded.want(OK, by, c)
+		loaded.State = mustLoad(loaded.settled())
+		if got, want := describe(loaded), describe(running); !bytes.Equal(got, want) {
+			t.Fatalf("after step %d the loaded state has\n%s\nwant\n%s", i, got, want)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package program_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/internal/run/program/gobuild"
+)
+
+// assignInSlots assigns a call in each of n new objects of a deployment with 100 slots. The machine has one ordinary slot.
+func (m *machine) assignInSlots(method string, n int) {
+	m.adjust = func(a *api.Assign) {
+		a.Namespace, a.Epoch, a.Load = a.Task, 1, &api.Load{}
+		a.Deployment, a.Pool, a.Slots = "t*", "t*", 100
+	}
+	for i := range n {
+		m.assign(fmt.Sprint("t", method, i), &api.Work{Call: method})
+	}
+}
+
+func (m *machine) running() int {
+	m.executor.Agent.Lock()
+	defer m.executor.Agent.Unlock()
+	return m.executor.Agent.Stats().Running
+}
+
+func (m *machine) awaitRunning(n int) {
+	m.Helper()
+	for begun := time.Now(); m.running() < n; time.Sleep(time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			m.Fatalf("%d calls run, want %d", m.running(), n)
+		}
+	}
+}
+
+func TestOnlyWaitingCallsGetFurtherProcesses(t *testing.T) {
+	const calls = 6
+	m := startBoxes(t, (*gobuild.Package).Build)
+	m.assignInSlots("Box.Sleep", calls)
+	m.awaitRunning(calls)
+	m.assignInSlots("Box.Compute", calls)
+	processes, ended := map[string]bool{}, 0
+	m.await(func(in *api.FromWorker) bool {
+		for _, r := range in.Completes {
+			if r.Ending != api.Ending_SUCCESS {
+				t.Errorf("the report is %v", r)
+			}
+			processes[string(r.Outcome.Value)] = true
+			ended++
+		}
+		return ended == calls
+	})
+	if len(processes) > 2 { // a new process can wait once, for the permission to start a thread
+		t.Errorf("calls that compute have used %d processes", len(processes))
+	}
+	m.visit("ordinary", true)
+}
+
+func TestWaitingCallsStayWithinTheMemory(t *testing.T) {
+	const fitting = 3 // into half of 1 GiB
+	m := startBoxes(t, (*gobuild.Package).Build)
+	m.assignInSlots("Box.SleepOn", 2*fitting)
+	m.awaitRunning(fitting)
+	time.Sleep(time.Second) // in which no further call may start
+	if got := m.running(); got != fitting {
+		t.Errorf("%d calls run, want %d", got, fitting)
+	}
+}
