@@ -28,6 +28,7 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"the parts of a node are packages of their own, and read the state through these names": {
 		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
+		"scheduler.TaskRecord.OwnSlots", "scheduler.Worker.SlotHolders",
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},

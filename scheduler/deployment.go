@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/placement"
 )
 
 // A deployment gives the namespaces of a pattern one program. This file has its versions and the commands that change them.
@@ -51,7 +52,8 @@ type Deployment struct {
 	Commit   string   // for people
 	Slots    uint32   // calls that each worker may run beside its ordinary slots
 
-	head string // of a present version: the pattern up to its first star
+	head string         // of a present version: the pattern up to its first star
+	pool placement.Pool // of a present version, see newPool
 }
 
 // Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It needs the level Deployments.
@@ -185,6 +187,7 @@ func (l *deploymentList) position(pattern string) (int, bool) {
 func (l *deploymentList) makePresent(d Deployment) *Deployment {
 	d.Body, d.Description = bytes.Clone(d.Body), nil
 	d.head, _, _ = strings.Cut(d.Pattern, "*")
+	d.pool = d.newPool()
 	i, found := l.position(d.Pattern)
 	if !found {
 		l.present = slices.Insert(l.present, i, nil)
@@ -253,6 +256,8 @@ func (d *Deployment) partsAllowed() Result {
 		return refuse(Invalid, "a deployment needs a compiled program")
 	case d.Attached.Input != nil, d.Attached.HasPlain(), kinds.FolderIn(d.Needs) != "":
 		return refuse(Invalid, "a deployment has shared files and grants, but no other files")
+	case d.Slots > 0 && d.Requires != nil:
+		return refuse(Invalid, "a call that books resources takes an ordinary slot: give the deployment either --slots, or --cpus, --memory and --resource")
 	case len(d.Methods) == 0:
 		return refuse(Invalid, "the program has no method that a task can call")
 	case !slices.IsSorted(d.Methods):
@@ -330,6 +335,7 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 	}
 	s.removeVersions(s.Versions(c.Pattern))
 	s.deployments.remove(c.Pattern)
+	s.dropAverages()
 	return Result{Code: OK}
 }
 

@@ -254,7 +254,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		}
 		t.Options.deployment = d
 		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
-		s.placement.SetPool(&t.placing, d.pool())
+		s.placement.SetPool(&t.placing, t.deployedPool())
 		s.updateRequest(t)
 		s.updateBars(t)
 	}

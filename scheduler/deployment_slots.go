@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -22,12 +23,25 @@ type poolAverage struct {
 // pooledVersion precedes the format of a worker's record, and is followed by its averages.
 const pooledVersion = 191
 
-// pool returns the slots for the calls of a version. d can be nil.
-func (d *Deployment) pool() placement.Pool {
-	if d == nil || d.Slots == 0 {
+// newPool returns the slots for the calls of a version. The patterns of a service share them. The name has the number of the
+// version, because the first pattern can leave its service.
+func (d *Deployment) newPool() placement.Pool {
+	if d.Slots == 0 {
 		return placement.Pool{}
 	}
-	return placement.Pool{Name: d.Pattern, Slots: d.Slots}
+	first := d.Pattern
+	if len(d.Together) > 0 {
+		first = d.Together[0]
+	}
+	return placement.Pool{Name: fmt.Sprint(first, " ", d.Version), Slots: d.Slots}
+}
+
+// deployedPool returns the pool of a live task's deployment, or the ordinary slots.
+func (t *TaskRecord) deployedPool() placement.Pool {
+	if d := t.Deployment(); d != nil {
+		return d.pool
+	}
+	return placement.Pool{}
 }
 
 // OwnSlots returns the name and the number of its deployment's slots if a live task uses one of them, and otherwise zeros.
@@ -100,7 +114,7 @@ func (s *State) stopAheadAfter(w *Worker, returned []AttemptRef) {
 func (s *State) dropAverages() {
 	pools := map[string]bool{}
 	for _, d := range s.deployments.present {
-		pools[d.pool().Name] = true
+		pools[d.pool.Name] = true
 	}
 	for _, w := range s.workers.list {
 		w.averages = slices.DeleteFunc(w.averages, func(a poolAverage) bool {

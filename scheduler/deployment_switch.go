@@ -71,6 +71,7 @@ func (s *State) deploy(c *Deploy) Result {
 	for _, p := range plan {
 		s.switchPattern(p)
 	}
+	s.dropAverages()
 	return Result{Code: OK}
 }
 

@@ -37,7 +37,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	}
 	d := s.limitsOf(t)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
-	d.Pool = t.Deployment().pool()
+	d.Pool = t.deployedPool()
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
 }

@@ -55,7 +55,7 @@ type Deployment struct {
 	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll back together, so later
 	// versions must name all of them too. It needs feature level 8.
 	Together []string
-	// Slots lets each worker run up to this number of calls of each pattern, beside its ordinary slots. The limit is
+	// Slots lets each worker run up to this number of calls of these patterns, beside its ordinary slots. The limit is
 	// 1,000. It needs feature level 8.
 	Slots int
 }

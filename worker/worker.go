@@ -51,6 +51,7 @@ func New(cfg Setup) (*Worker, error) {
 	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()
 	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
+		c.Has = kinds.WithLevel(c.Has, feature.Services.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.LargeMessages.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.Deployments.Level())
 	}

@@ -78,6 +78,9 @@ func deployPattern(q *api.Deploy) (*scheduler.Deploy, error) {
 	o := task.Options
 	// An earlier worker would start a process for each namespace. It is also the only reader of plain twins.
 	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, feature.Methods.Level()), feature.Deployments.Level())
+	if v.Slots > 0 { // an earlier worker would run the calls in its ordinary slots, and keep returning the rest
+		needs = kinds.WithLevel(needs, feature.Services.Level())
+	}
 	if a := o.Attached; a != nil {
 		a.PlainShared = nil
 		if len(a.Program) == 1 {

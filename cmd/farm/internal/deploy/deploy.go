@@ -77,7 +77,7 @@ func (o *options) flags() []cli.Flag {
 				o.patterns = append(o.patterns, text)
 				return nil
 			})},
-		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of each pattern beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
+		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of these patterns beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
 		forceFlag(&d.Force),
 		work.FileFlag(&o.files),
 		work.ArgFlag(&d.Args),
