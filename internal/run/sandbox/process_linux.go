@@ -249,12 +249,15 @@ func (p *Process) limitThreads(threads int64) {
 func (p *Process) watch() {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+	var rest procfs.Rest
 	for {
 		select {
 		case <-p.done:
 			return
 		case <-tick.C:
-			p.Usage()
+			if !rest.Lasts(p.reader.CPU()) {
+				p.Usage()
+			}
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
+	"farm/internal/run/sandbox/procfs"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -55,17 +56,19 @@ type process struct {
 	buf         []byte            // for requests
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
-	fileBytes int64                 // as in Config
-	stopWatch func()                // nil while it does not
-	hiddenAt  time.Time             // when watch has last measured the deleted files
-	exceeded  atomic.Pointer[error] // the program has written too much, and was killed
+	fileBytes   int64                 // as in Config
+	isOneOfMany bool                  // it has started in a slot of its deployment, and can have no child that writes while it rests
+	stopWatch   func()                // nil while it does not
+	hiddenAt    time.Time             // when watch has last measured the deleted files
+	exceeded    atomic.Pointer[error] // the program has written too much, and was killed
 
 	reads atomic.Uint64 // counts the beginning and the end of each wait for a frame of a call
 
 	// The agent's lock guards these fields.
-	idleSince time.Time
-	inOwnSlot bool          // its last call had a slot of its deployment
-	sample    sandbox.Usage // the last one
+	idleSince  time.Time
+	inOwnSlot  bool          // its last call had a slot of its deployment
+	sample     sandbox.Usage // the last one
+	sampleRest procfs.Rest
 }
 
 // start starts the child of a process that has its executable and its folder.
@@ -102,6 +105,7 @@ func (x *execution) start(p *process) (err error) {
 	}
 	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Reader())
 	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
+	p.isOneOfMany = x.attempt.Pooled && x.cfg.Plain == nil
 	return nil
 }
 
@@ -150,7 +154,9 @@ func (p *process) watch() {
 	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
 		exceeded(err)
 	}
-	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
+	var rest procfs.Rest
+	rests := func() bool { return p.isOneOfMany && rest.Lasts(p.meter.CPU()) }
+	p.stopWatch = p.folder.WatchUnless(rests, p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
 		p.hiddenAt = time.Now()
 		if p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
@@ -179,7 +185,9 @@ func (p *process) rest() bool {
 
 // Sample implements runner.Process.
 func (p *process) Sample() (cpu time.Duration, memory int64) {
-	p.sample = p.child.Usage()
+	if !p.sampleRest.Lasts(p.meter.CPU()) {
+		p.sample = p.child.Usage()
+	}
 	return p.sample.CPU, p.sample.Memory
 }
 

@@ -58,7 +58,12 @@ func (d *Dir) exceeds(bytes int64) bool {
 // the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
 // progress. Until then the caller must not use the Folder, except for Collect, Restore and CountHome.
 func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
-	w := &watch{Folder: f, hidden: hidden, exceeded: exceeded}
+	return f.WatchUnless(nil, hidden, exceeded)
+}
+
+// WatchUnless is like Watch, but skips a measurement if rests reports that the call cannot have written. rests can be nil.
+func (f *Folder) WatchUnless(rests func() bool, hidden func() int64, exceeded func(error)) (stop func()) {
+	w := &watch{Folder: f, rests: rests, hidden: hidden, exceeded: exceeded}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(watchInterval, w.tick)
@@ -85,6 +90,7 @@ func (f *Folder) CheckUse(hidden func() int64) error {
 
 type watch struct {
 	*Folder
+	rests    func() bool
 	hidden   func() int64
 	exceeded func(error)
 	stopped  atomic.Bool
@@ -101,6 +107,10 @@ func (w *watch) tick() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped.Load() {
+		return
+	}
+	if w.rests != nil && w.rests() {
+		w.timer.Reset(watchInterval)
 		return
 	}
 	begun := time.Now()
