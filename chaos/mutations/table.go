@@ -60,7 +60,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "blame", what: "waiting tasks lose an attempt with their worker", promise: "blame", scenario: "blame",
-		edits: []edit{{"scheduler/worker.go", "guess && i < int(w.Slots) {", "i >= 0 {"}},
+		edits: []edit{{"scheduler/worker.go", "guess && taken[o] <= w.place.SlotsIn(o)", "taken[o] > 0"}},
 	},
 	{
 		name: "restart", what: "a task on another worker does not get its checkpoint", promise: "keep their work", scenario: "workers",

@@ -2,11 +2,13 @@ package program_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"farm/api"
 	"farm/internal/run/program/gobuild"
+	"farm/tasks"
 )
 
 // assignInSlots assigns a call in each of n new objects of a deployment with 100 slots. The machine has one ordinary slot.
@@ -67,4 +69,26 @@ func TestWaitingCallsStayWithinTheMemory(t *testing.T) {
 	if got := m.running(); got != fitting {
 		t.Errorf("%d calls run, want %d", got, fitting)
 	}
+}
+
+func TestFullSlotsStopNoOtherDeployment(t *testing.T) {
+	u := use(t, boxes)
+	status, err := u.Status(t.Context())
+	u.must(err)
+	slots := status.Workers[0].Slots
+	slow, quick := u.deploy(tasks.Deployment{Slots: slots}), u.deploy(tasks.Deployment{})
+	defer func() { u.must(u.RemoveDeployment(t.Context(), slow.prefix+"*", true)) }()
+	for i := range slots*len(status.Workers) + 1 {
+		_, err := u.Submit(t.Context(), slow.task(fmt.Sprint(i), "Box.Sleep"))
+		u.must(err)
+	}
+	isAdvice := func(p tasks.Problem) bool { return p.Kind == "slots" }
+	for begun := time.Now(); !slices.ContainsFunc(status.Problems, isAdvice); time.Sleep(100 * time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			t.Fatalf("the problems are %v", status.Problems)
+		}
+		status, err = u.Status(t.Context())
+		u.must(err)
+	}
+	quick.place("a", "Box.Visit")
 }
