@@ -30,6 +30,7 @@ var needed = map[string][]string{
 		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
 		"scheduler.State.Timers", "scheduler.TaskRecord.IsTimerOfNamespace", "scheduler.TaskRecord.TimerRemark",
 		"scheduler.TaskRecord.Method", "scheduler.TaskRecord.RanVersion", "scheduler.TaskRecord.SentFrom",
+		"scheduler.TaskRecord.OwnSlots", "scheduler.Worker.SlotHolders",
 		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
 		"scheduler.Complete.Replies", "scheduler.Complete.Timers", "scheduler.TaskRecord.Ties", "scheduler.TimerChange",
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
