@@ -1,15 +1,3 @@
-// Package farm gives a program the facts of its task, and lets it report progress, save checkpoints, submit tasks and
-// send messages. A program imports it as "farm". The farm that builds the program supplies this package, so only the
-// plain go command needs a dependency on this module.
-//
-// One process calls its functions for many tasks. So the functions that describe the task panic in init functions and
-// in the values of package-level variables, unless the task runs the function main.
-//
-// In a process that no worker has started, these functions describe an empty task. There, Send, Submit and RemoveNamespace
-// panic, because nothing would happen. They do not panic in a test, and package farmtest shows what they have done.
-//
-// It has the members of package farm for cells, except Wait. Only programs have To with its replies and named timers, SendWith,
-// ExactResult and RemoveNamespace.
 package farm
 
 import (
@@ -44,15 +32,10 @@ func Namespace() string {
 	return host.Namespace()
 }
 
-// Send is short for To(namespace).Send(function, args...), with a name such as "Strip.Edge". See [Message.Send].
+// Send is To(namespace).Send(function, args...) for code that also runs as a cell. Other programs use [To], which takes
+// the method itself instead of its name.
 func Send(namespace, function string, args ...any) string {
 	return To(namespace).send("Send", function, args)
-}
-
-// SendWith is Send for a message with options and needs, like [Message.With] and [Message.Needing]. The task has a Namespace and a
-// Call, but no Inputs.
-func SendWith(t Task, n Needs, args ...any) string {
-	return Message{task: t, needs: n}.send("SendWith", t.Call, args)
 }
 
 // RemoveNamespace removes the namespace of the running method if that method succeeds. The waiting messages that the

@@ -396,6 +396,8 @@ type Call struct {
 	//	*Call_ListAttempts
 	//	*Call_GetWork
 	//	*Call_ListChanges
+	//	*Call_GetActivity
+	//	*Call_CountCalls
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
 	//	*Call_Get
@@ -432,6 +434,7 @@ type Call struct {
 	//	*Call_ChangeSchedule
 	//	*Call_Deploy
 	//	*Call_ListDeployments
+	//	*Call_ListMethods
 	//	*Call_GetDeployment
 	//	*Call_RemoveDeployment
 	//	*Call_DrainWorker
@@ -610,6 +613,24 @@ func (x *Call) GetListChanges() *ListChanges {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListChanges); ok {
 			return x.ListChanges
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetActivity() *GetActivity {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetActivity); ok {
+			return x.GetActivity
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetCountCalls() *CountCalls {
+	if x != nil {
+		if x, ok := x.Op.(*Call_CountCalls); ok {
+			return x.CountCalls
 		}
 	}
 	return nil
@@ -939,6 +960,15 @@ func (x *Call) GetListDeployments() *ListDeployments {
 	return nil
 }
 
+func (x *Call) GetListMethods() *ListMethods {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListMethods); ok {
+			return x.ListMethods
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetGetDeployment() *GetDeployment {
 	if x != nil {
 		if x, ok := x.Op.(*Call_GetDeployment); ok {
@@ -1127,6 +1157,14 @@ type Call_ListChanges struct {
 	ListChanges *ListChanges `protobuf:"bytes,224,opt,name=list_changes,json=listChanges,proto3,oneof"`
 }
 
+type Call_GetActivity struct {
+	GetActivity *GetActivity `protobuf:"bytes,125,opt,name=get_activity,json=getActivity,proto3,oneof"`
+}
+
+type Call_CountCalls struct {
+	CountCalls *CountCalls `protobuf:"bytes,126,opt,name=count_calls,json=countCalls,proto3,oneof"`
+}
+
 type Call_ListMapTasks struct {
 	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
 }
@@ -1271,6 +1309,10 @@ type Call_ListDeployments struct {
 	ListDeployments *ListDeployments `protobuf:"bytes,1901,opt,name=list_deployments,json=listDeployments,proto3,oneof"`
 }
 
+type Call_ListMethods struct {
+	ListMethods *ListMethods `protobuf:"bytes,124,opt,name=list_methods,json=listMethods,proto3,oneof"`
+}
+
 type Call_GetDeployment struct {
 	GetDeployment *GetDeployment `protobuf:"bytes,1902,opt,name=get_deployment,json=getDeployment,proto3,oneof"`
 }
@@ -1355,6 +1397,10 @@ func (*Call_GetWork) isCall_Op() {}
 
 func (*Call_ListChanges) isCall_Op() {}
 
+func (*Call_GetActivity) isCall_Op() {}
+
+func (*Call_CountCalls) isCall_Op() {}
+
 func (*Call_ListMapTasks) isCall_Op() {}
 
 func (*Call_ListMessages) isCall_Op() {}
@@ -1427,6 +1473,8 @@ func (*Call_Deploy) isCall_Op() {}
 
 func (*Call_ListDeployments) isCall_Op() {}
 
+func (*Call_ListMethods) isCall_Op() {}
+
 func (*Call_GetDeployment) isCall_Op() {}
 
 func (*Call_RemoveDeployment) isCall_Op() {}
@@ -1472,6 +1520,8 @@ type Reply struct {
 	//	*Reply_Attempts
 	//	*Reply_Work
 	//	*Reply_Changes
+	//	*Reply_Activity
+	//	*Reply_CallCounts
 	//	*Reply_Messages
 	//	*Reply_Variable
 	//	*Reply_Variables
@@ -1606,6 +1656,24 @@ func (x *Reply) GetChanges() *ChangeList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Changes); ok {
 			return x.Changes
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetActivity() *Activity {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Activity); ok {
+			return x.Activity
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetCallCounts() *CallCounts {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_CallCounts); ok {
+			return x.CallCounts
 		}
 	}
 	return nil
@@ -1839,6 +1907,14 @@ type Reply_Changes struct {
 	Changes *ChangeList `protobuf:"bytes,224,opt,name=changes,proto3,oneof"`
 }
 
+type Reply_Activity struct {
+	Activity *Activity `protobuf:"bytes,125,opt,name=activity,proto3,oneof"`
+}
+
+type Reply_CallCounts struct {
+	CallCounts *CallCounts `protobuf:"bytes,126,opt,name=call_counts,json=callCounts,proto3,oneof"`
+}
+
 type Reply_Messages struct {
 	Messages *MessageList `protobuf:"bytes,2100,opt,name=messages,proto3,oneof"`
 }
@@ -1900,7 +1976,7 @@ type Reply_Schedules struct {
 }
 
 type Reply_Deployment struct {
-	Deployment *Deployment `protobuf:"bytes,1900,opt,name=deployment,proto3,oneof"` // for Deploy, GetDeployment and RemoveDeployment
+	Deployment *Deployment `protobuf:"bytes,1900,opt,name=deployment,proto3,oneof"` // for Deploy, GetDeployment, ListMethods and RemoveDeployment
 }
 
 type Reply_Deployments struct {
@@ -1938,6 +2014,10 @@ func (*Reply_Attempts) isReply_Result() {}
 func (*Reply_Work) isReply_Result() {}
 
 func (*Reply_Changes) isReply_Result() {}
+
+func (*Reply_Activity) isReply_Result() {}
+
+func (*Reply_CallCounts) isReply_Result() {}
 
 func (*Reply_Messages) isReply_Result() {}
 
@@ -3466,11 +3546,17 @@ type Deployment struct {
 	By      string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // token that has deployed it, and whose rights its subtasks have
 	Source  string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`    // for people: the import path of the package
 	// The program with its files, grants, labels, arguments and resources, as for a task. It has no other options, and calls nothing.
-	Program       *Submit       `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
-	Methods       []string      `protobuf:"bytes,7,rep,name=methods,proto3" json:"methods,omitempty"`         // sorted names such as Account.Deposit
-	Description   []byte        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"` // of the fields and methods, which clients compare; only in Deploy and in the reply to GetDeployment
-	Restores      uint64        `protobuf:"varint,9,opt,name=restores,proto3" json:"restores,omitempty"`      // for a rollback: the version that it repeats
-	Earlier       []*Deployment `protobuf:"bytes,10,rep,name=earlier,proto3" json:"earlier,omitempty"`        // the kept versions before it, the newest first; only in the reply to GetDeployment
+	Program     *Submit       `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
+	Methods     []string      `protobuf:"bytes,7,rep,name=methods,proto3" json:"methods,omitempty"`         // sorted names such as Account.Deposit
+	Description []byte        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"` // of the fields and methods, which clients compare; only in Deploy and in the reply to GetDeployment
+	Restores    uint64        `protobuf:"varint,9,opt,name=restores,proto3" json:"restores,omitempty"`      // for a rollback: the version that it repeats
+	Earlier     []*Deployment `protobuf:"bytes,10,rep,name=earlier,proto3" json:"earlier,omitempty"`        // the kept versions before it, the newest first; only in the reply to GetDeployment
+	// The following fields need feature level 8.
+	Type          string       `protobuf:"bytes,115,opt,name=type,proto3" json:"type,omitempty"`             // the only struct whose methods it serves, or empty
+	Together      []string     `protobuf:"bytes,116,rep,name=together,proto3" json:"together,omitempty"`     // the sorted patterns that switch together, with its own; empty for a single one. The farm sets it
+	Commit        string       `protobuf:"bytes,117,opt,name=commit,proto3" json:"commit,omitempty"`         // for people: the Git commit of the source. A farm at level 7 ignores it
+	Slots         uint32       `protobuf:"varint,118,opt,name=slots,proto3" json:"slots,omitempty"`          // calls that each worker may run beside its ordinary slots, at most 1000
+	Signatures    []*Signature `protobuf:"bytes,119,rep,name=signatures,proto3" json:"signatures,omitempty"` // only in the replies to Deploy, GetDeployment and ListMethods
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3575,6 +3661,156 @@ func (x *Deployment) GetEarlier() []*Deployment {
 	return nil
 }
 
+func (x *Deployment) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *Deployment) GetTogether() []string {
+	if x != nil {
+		return x.Together
+	}
+	return nil
+}
+
+func (x *Deployment) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *Deployment) GetSlots() uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *Deployment) GetSignatures() []*Signature {
+	if x != nil {
+		return x.Signatures
+	}
+	return nil
+}
+
+// Signature describes a deployed method for its callers.
+type Signature struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`                             // such as Account.Pay
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`                                 // for people, such as "(to string, n int) error"
+	IsString      []bool                 `protobuf:"varint,3,rep,packed,name=is_string,json=isString,proto3" json:"is_string,omitempty"` // for each parameter of a call; for a variadic one it describes the elements
+	Variadic      bool                   `protobuf:"varint,4,opt,name=variadic,proto3" json:"variadic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Signature) Reset() {
+	*x = Signature{}
+	mi := &file_farm_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Signature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Signature) ProtoMessage() {}
+
+func (x *Signature) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Signature.ProtoReflect.Descriptor instead.
+func (*Signature) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Signature) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Signature) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Signature) GetIsString() []bool {
+	if x != nil {
+		return x.IsString
+	}
+	return nil
+}
+
+func (x *Signature) GetVariadic() bool {
+	if x != nil {
+		return x.Variadic
+	}
+	return false
+}
+
+// ListMethods returns the pattern, version, type, methods and signatures of a namespace's deployment. It needs only the
+// right for that namespace. From feature level 8.
+type ListMethods struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMethods) Reset() {
+	*x = ListMethods{}
+	mi := &file_farm_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMethods) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMethods) ProtoMessage() {}
+
+func (x *ListMethods) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
+func (*ListMethods) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ListMethods) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 type DeploymentList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deployments   []*Deployment          `protobuf:"bytes,1,rep,name=deployments,proto3" json:"deployments,omitempty"`
@@ -3584,7 +3820,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3832,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3845,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{21}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -3626,15 +3862,18 @@ type Deploy struct {
 	Base       uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"`            // version with which the client has compared it, or 0 if there is none; another one is a CONFLICT
 	// Sorted methods that cannot take all arguments of that version. A waiting call or a schedule of such a method, or
 	// of one that is gone, is a CONFLICT unless force is set.
-	Changed       []string `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
-	Force         bool     `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	Changed []string `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
+	Force   bool     `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	// The pattern of a deployment that the new pattern includes and replaces. Its versions stay, and base is one of them. From level 8.
+	Widens        string    `protobuf:"bytes,115,opt,name=widens,proto3" json:"widens,omitempty"`
+	Others        []*Deploy `protobuf:"bytes,116,rep,name=others,proto3" json:"others,omitempty"` // further patterns that switch in the same step, without force and others. From level 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3885,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3898,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -3690,6 +3929,20 @@ func (x *Deploy) GetForce() bool {
 	return false
 }
 
+func (x *Deploy) GetWidens() string {
+	if x != nil {
+		return x.Widens
+	}
+	return ""
+}
+
+func (x *Deploy) GetOthers() []*Deploy {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
 // ListDeployments returns the present versions of the deployments to which the token applies, sorted by pattern.
 type ListDeployments struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3699,7 +3952,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +3964,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +3977,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 type GetDeployment struct {
@@ -3737,7 +3990,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +4002,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +4015,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -3790,7 +4043,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +4055,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +4068,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -3847,7 +4100,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +4112,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +4125,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Unique) GetKey() string {
@@ -3906,7 +4159,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +4171,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4184,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListQueues) GetName() string {
@@ -3956,7 +4209,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4221,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4234,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4038,7 +4291,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4303,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4316,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4096,7 +4349,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4361,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4374,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4153,7 +4406,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4418,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4431,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Queue) GetName() string {
@@ -4290,7 +4543,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4555,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4568,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -4349,7 +4602,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4614,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4627,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Wait) GetId() string {
@@ -4400,7 +4653,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4412,7 +4665,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4425,7 +4678,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Cancel) GetId() string {
@@ -4446,7 +4699,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4711,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4724,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetTask) GetId() string {
@@ -4514,7 +4767,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4779,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4792,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -4630,7 +4883,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4895,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4908,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -4710,7 +4963,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4722,7 +4975,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4735,7 +4988,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetKey) GetId() string {
@@ -4833,7 +5086,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +5098,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +5111,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -4893,7 +5146,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4905,7 +5158,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4918,7 +5171,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -4952,7 +5205,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5217,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5230,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -4998,13 +5251,14 @@ type DropNamespace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Cancel        bool                   `protobuf:"varint,125,opt,name=cancel,proto3" json:"cancel,omitempty"` // also cancel its timers, and the messages that its methods have sent to it; from feature level 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5016,7 +5270,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5029,7 +5283,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5046,6 +5300,13 @@ func (x *DropNamespace) GetNamespace() string {
 	return ""
 }
 
+func (x *DropNamespace) GetCancel() bool {
+	if x != nil {
+		return x.Cancel
+	}
+	return false
+}
+
 type GetHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5055,7 +5316,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5328,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5341,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5104,7 +5365,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5377,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5390,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5173,7 +5434,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5185,7 +5446,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5198,7 +5459,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5235,7 +5496,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5508,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5521,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5298,7 +5559,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5310,7 +5571,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5323,7 +5584,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5365,7 +5626,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5377,7 +5638,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5390,7 +5651,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -5421,7 +5682,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5433,7 +5694,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5446,7 +5707,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Finding) GetCode() string {
@@ -5495,7 +5756,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5507,7 +5768,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5520,7 +5781,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *OpenJob) GetId() string {
@@ -5575,7 +5836,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5587,7 +5848,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5600,7 +5861,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -5743,7 +6004,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +6016,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +6029,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -5818,7 +6079,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +6091,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +6104,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FileID) GetPath() string {
@@ -5878,7 +6139,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6151,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6164,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SealJob) GetId() string {
@@ -5938,7 +6199,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5950,7 +6211,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5963,7 +6224,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetJob) GetId() string {
@@ -6006,7 +6267,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6018,7 +6279,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6031,7 +6292,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6087,7 +6348,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6360,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6373,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6141,7 +6402,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6153,7 +6414,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6166,7 +6427,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6202,7 +6463,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6214,7 +6475,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6227,7 +6488,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6291,7 +6552,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6564,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6577,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6352,7 +6613,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6364,7 +6625,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6377,7 +6638,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Receipt) GetKey() string {
@@ -6406,7 +6667,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6418,7 +6679,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6431,7 +6692,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListJobs) GetState() string {
@@ -6465,7 +6726,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6738,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6751,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -6518,7 +6779,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6791,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6804,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -6571,7 +6832,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6583,7 +6844,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6596,7 +6857,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -6647,27 +6908,32 @@ type Task struct {
 	Whole *Manifest `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	// If value, results and missing are large, they are not in this message but in an Outcome that
 	// consists of these chunks. The farm keeps the chunks as long as the task.
-	LargeResult *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
-	Progress    *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`               // last progress of the running attempt
-	Parent      string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                   // task that submitted this one; empty if a client did
-	Imports     []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                // namespaces that the task uses besides its own
-	RerunBy     string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"` // namespace that caused the newest rerun
-	Blocked     bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`               // the task waits for a change of one of its namespaces
-	Queue       string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                    // only for tasks that a worker executes
-	Key         string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
-	Needs       []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
-	Unique      string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
-	Waiting     string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
-	Alone       bool          `protobuf:"varint,630,opt,name=alone,proto3" json:"alone,omitempty"`    // the unfinished task runs alone, because workers were lost with it
-	After       []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
-	AfterWhen   string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
-	Awaits      []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
-	NotBefore   int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	Deadline    int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	Keep        int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
-	Earlier     []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
-	By          string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
-	Kind        string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
+	LargeResult       *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
+	Progress          *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                                              // last progress of the running attempt
+	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
+	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
+	RepliesTo         string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                          // for a reply: its request
+	Reply             string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                                                   // for a request: its reply
+	Imports           []string      `protobuf:"bytes,260,rep,name=imports,proto3" json:"imports,omitempty"`                                               // namespaces that the task uses besides its own
+	Method            string        `protobuf:"bytes,125,opt,name=method,proto3" json:"method,omitempty"`                                                 // such as Account.Deposit; empty unless the task calls a method
+	DeploymentVersion uint64        `protobuf:"varint,126,opt,name=deployment_version,json=deploymentVersion,proto3" json:"deployment_version,omitempty"` // of the current or last attempt of a deployed method; from feature level 8
+	RerunBy           string        `protobuf:"bytes,261,opt,name=rerun_by,json=rerunBy,proto3" json:"rerun_by,omitempty"`                                // namespace that caused the newest rerun
+	Blocked           bool          `protobuf:"varint,262,opt,name=blocked,proto3" json:"blocked,omitempty"`                                              // the task waits for a change of one of its namespaces
+	Queue             string        `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                   // only for tasks that a worker executes
+	Key               string        `protobuf:"bytes,111,opt,name=key,proto3" json:"key,omitempty"`
+	Needs             []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
+	Unique            string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
+	Waiting           string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
+	Alone             bool          `protobuf:"varint,630,opt,name=alone,proto3" json:"alone,omitempty"`    // the unfinished task runs alone, because workers were lost with it
+	After             []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
+	AfterWhen         string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
+	Awaits            []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
+	NotBefore         int64         `protobuf:"varint,23,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	Deadline          int64         `protobuf:"varint,24,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Keep              int64         `protobuf:"varint,25,opt,name=keep,proto3" json:"keep,omitempty"`
+	Earlier           []*AttemptLog `protobuf:"bytes,80,rep,name=earlier,proto3" json:"earlier,omitempty"` // output of earlier attempts; only in the reply to GetTask
+	By                string        `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`          // token whose rights the task has; empty in an open farm
+	Kind              string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`      // as in Submit
 	// Only if GetTask.options is set: the options as in a submission, without the work. The fields
 	// not_before and deadline of this message take the place of delay, at and deadline.
 	Options *Submit `protobuf:"bytes,341,opt,name=options,proto3" json:"options,omitempty"`
@@ -6697,7 +6963,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6709,7 +6975,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6722,7 +6988,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Task) GetId() string {
@@ -6970,11 +7236,46 @@ func (x *Task) GetParent() string {
 	return ""
 }
 
+func (x *Task) GetTimer() string {
+	if x != nil {
+		return x.Timer
+	}
+	return ""
+}
+
+func (x *Task) GetRepliesTo() string {
+	if x != nil {
+		return x.RepliesTo
+	}
+	return ""
+}
+
+func (x *Task) GetReply() string {
+	if x != nil {
+		return x.Reply
+	}
+	return ""
+}
+
 func (x *Task) GetImports() []string {
 	if x != nil {
 		return x.Imports
 	}
 	return nil
+}
+
+func (x *Task) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *Task) GetDeploymentVersion() uint64 {
+	if x != nil {
+		return x.DeploymentVersion
+	}
+	return 0
 }
 
 func (x *Task) GetRerunBy() string {
@@ -7229,7 +7530,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7241,7 +7542,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7254,7 +7555,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7312,7 +7613,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7324,7 +7625,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7337,7 +7638,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TaskError) GetKind() string {
@@ -7405,7 +7706,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7417,7 +7718,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7430,7 +7731,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -7621,7 +7922,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7633,7 +7934,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7646,7 +7947,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -7688,7 +7989,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7700,7 +8001,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7713,7 +8014,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -7741,7 +8042,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +8054,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +8067,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -7804,7 +8105,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7816,7 +8117,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7829,7 +8130,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Failure) GetTask() string {
@@ -7890,7 +8191,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8203,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8216,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -7971,7 +8272,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7983,7 +8284,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7996,7 +8297,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8022,6 +8323,7 @@ type SearchTasks struct {
 	Cause   string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`     // a kind, or FailureGroup.cause with or without details in place of "#"
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
 	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
+	Method  string                 `protobuf:"bytes,125,opt,name=method,proto3" json:"method,omitempty"` // as in Task; from feature level 8
 	// Calendar times between which a finished task ended, or another one was submitted. until is
 	// exclusive. 0: no limit.
 	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
@@ -8033,7 +8335,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8347,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8360,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8096,6 +8398,13 @@ func (x *SearchTasks) GetWaiting() string {
 	return ""
 }
 
+func (x *SearchTasks) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
 func (x *SearchTasks) GetSince() int64 {
 	if x != nil {
 		return x.Since
@@ -8117,6 +8426,341 @@ func (x *SearchTasks) GetCount() bool {
 	return false
 }
 
+// GetActivity asks for the tasks that concern one namespace, which need not exist.
+type GetActivity struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	OnlyTimers    bool                   `protobuf:"varint,2,opt,name=only_timers,json=onlyTimers,proto3" json:"only_timers,omitempty"` // leave the other lists empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetActivity) Reset() {
+	*x = GetActivity{}
+	mi := &file_farm_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetActivity) ProtoMessage() {}
+
+func (x *GetActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
+func (*GetActivity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *GetActivity) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *GetActivity) GetOnlyTimers() bool {
+	if x != nil {
+		return x.OnlyTimers
+	}
+	return false
+}
+
+// Activity has the beginning of each list, without results and output, and only the tasks to which the token applies.
+type Activity struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Deployment        string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"` // pattern; empty if the namespace has no deployment
+	DeploymentVersion uint64                 `protobuf:"varint,2,opt,name=deployment_version,json=deploymentVersion,proto3" json:"deployment_version,omitempty"`
+	Timers            []*Task                `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"` // the next one first
+	TimerCount        uint64                 `protobuf:"varint,4,opt,name=timer_count,json=timerCount,proto3" json:"timer_count,omitempty"`
+	Unfinished        []*Task                `protobuf:"bytes,5,rep,name=unfinished,proto3" json:"unfinished,omitempty"` // its other tasks, and then those that its methods have sent elsewhere
+	Latest            []*Task                `protobuf:"bytes,6,rep,name=latest,proto3" json:"latest,omitempty"`         // finished tasks, the newest first
+	Failed            []*Task                `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`         // messages to it and from its methods, and calls whose error is no answer; the newest first
+	Indexing          bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`    // as in TaskList
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Activity) Reset() {
+	*x = Activity{}
+	mi := &file_farm_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Activity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Activity) ProtoMessage() {}
+
+func (x *Activity) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Activity.ProtoReflect.Descriptor instead.
+func (*Activity) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *Activity) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *Activity) GetDeploymentVersion() uint64 {
+	if x != nil {
+		return x.DeploymentVersion
+	}
+	return 0
+}
+
+func (x *Activity) GetTimers() []*Task {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Activity) GetTimerCount() uint64 {
+	if x != nil {
+		return x.TimerCount
+	}
+	return 0
+}
+
+func (x *Activity) GetUnfinished() []*Task {
+	if x != nil {
+		return x.Unfinished
+	}
+	return nil
+}
+
+func (x *Activity) GetLatest() []*Task {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *Activity) GetFailed() []*Task {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *Activity) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
+	}
+	return false
+}
+
+// CountCalls asks for the calls of a deployment that have ended in about the last hour.
+type CountCalls struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountCalls) Reset() {
+	*x = CountCalls{}
+	mi := &file_farm_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountCalls) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountCalls) ProtoMessage() {}
+
+func (x *CountCalls) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
+func (*CountCalls) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *CountCalls) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+type CallCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Methods       []*MethodCounts        `protobuf:"bytes,1,rep,name=methods,proto3" json:"methods,omitempty"`  // sorted by name
+	Partial       bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // the node has not counted all calls
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CallCounts) Reset() {
+	*x = CallCounts{}
+	mi := &file_farm_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CallCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CallCounts) ProtoMessage() {}
+
+func (x *CallCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
+func (*CallCounts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *CallCounts) GetMethods() []*MethodCounts {
+	if x != nil {
+		return x.Methods
+	}
+	return nil
+}
+
+func (x *CallCounts) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+type MethodCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Method        string                 `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
+	Calls         uint64                 `protobuf:"varint,2,opt,name=calls,proto3" json:"calls,omitempty"`       // that have succeeded or failed
+	Errors        uint64                 `protobuf:"varint,3,opt,name=errors,proto3" json:"errors,omitempty"`     // failed calls whose error is an answer to the caller
+	Failures      uint64                 `protobuf:"varint,4,opt,name=failures,proto3" json:"failures,omitempty"` // the other failed calls
+	Mean          int64                  `protobuf:"varint,5,opt,name=mean,proto3" json:"mean,omitempty"`         // duration of an attempt
+	Longest       int64                  `protobuf:"varint,6,opt,name=longest,proto3" json:"longest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MethodCounts) Reset() {
+	*x = MethodCounts{}
+	mi := &file_farm_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MethodCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MethodCounts) ProtoMessage() {}
+
+func (x *MethodCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
+func (*MethodCounts) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *MethodCounts) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *MethodCounts) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetErrors() uint64 {
+	if x != nil {
+		return x.Errors
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetMean() int64 {
+	if x != nil {
+		return x.Mean
+	}
+	return 0
+}
+
+func (x *MethodCounts) GetLongest() int64 {
+	if x != nil {
+		return x.Longest
+	}
+	return 0
+}
+
 type GetOverview struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -8125,7 +8769,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8137,7 +8781,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8150,7 +8794,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 type Overview struct {
@@ -8175,7 +8819,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8187,7 +8831,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8200,7 +8844,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -8312,7 +8956,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8324,7 +8968,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8337,7 +8981,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -8423,7 +9067,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8435,7 +9079,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8448,7 +9092,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -8503,7 +9147,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8515,7 +9159,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8528,7 +9172,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -8609,7 +9253,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8621,7 +9265,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8634,7 +9278,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -8691,7 +9335,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8703,7 +9347,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8716,7 +9360,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -8768,7 +9412,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8780,7 +9424,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8793,7 +9437,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -8896,7 +9540,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8908,7 +9552,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8921,7 +9565,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *GetWork) GetTask() string {
@@ -8943,7 +9587,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8955,7 +9599,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8968,7 +9612,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -9008,7 +9652,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9020,7 +9664,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9033,7 +9677,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9052,7 +9696,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9064,7 +9708,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9077,7 +9721,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -9099,7 +9743,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9111,7 +9755,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9124,7 +9768,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -9166,7 +9810,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9178,7 +9822,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9191,7 +9835,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ItemChange) GetName() string {
@@ -9230,7 +9874,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9242,7 +9886,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9255,7 +9899,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -9305,7 +9949,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9317,7 +9961,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9330,7 +9974,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -9399,7 +10043,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9411,7 +10055,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9424,7 +10068,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -9462,7 +10106,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9474,7 +10118,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9487,7 +10131,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Namespace) GetName() string {
@@ -9592,7 +10236,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9604,7 +10248,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9617,7 +10261,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -9648,7 +10292,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9660,7 +10304,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9673,7 +10317,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -9730,7 +10374,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9742,7 +10386,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9755,7 +10399,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -9785,7 +10429,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9797,7 +10441,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9810,7 +10454,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -9839,7 +10483,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9851,7 +10495,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9864,7 +10508,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9906,7 +10550,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9918,7 +10562,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9931,7 +10575,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Declaration) GetName() string {
@@ -10020,7 +10664,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10032,7 +10676,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10045,7 +10689,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Job) GetId() string {
@@ -10433,7 +11077,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10445,7 +11089,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10458,7 +11102,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *JobWorker) GetId() string {
@@ -10516,7 +11160,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10528,7 +11172,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10541,7 +11185,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Straggler) GetJob() string {
@@ -10638,7 +11282,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10650,7 +11294,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10663,7 +11307,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *JobWait) GetCause() string {
@@ -10733,7 +11377,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10745,7 +11389,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10758,7 +11402,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10778,7 +11422,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10790,7 +11434,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10803,7 +11447,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10850,7 +11494,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10862,7 +11506,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10875,7 +11519,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Status) GetLeader() string {
@@ -11038,7 +11682,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11050,7 +11694,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11063,7 +11707,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -11104,7 +11748,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11116,7 +11760,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11129,7 +11773,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -11161,7 +11805,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11173,7 +11817,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11186,7 +11830,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Problem) GetKind() string {
@@ -11243,7 +11887,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11255,7 +11899,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11268,7 +11912,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -11309,7 +11953,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11321,7 +11965,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11334,7 +11978,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -11387,7 +12031,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11399,7 +12043,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11412,7 +12056,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -11646,7 +12290,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11658,7 +12302,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11671,7 +12315,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -11723,7 +12367,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11735,7 +12379,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11748,7 +12392,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11801,7 +12445,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11813,7 +12457,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11826,7 +12470,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 type FenceRequest struct {
@@ -11838,7 +12482,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11850,7 +12494,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11863,7 +12507,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11882,7 +12526,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11894,7 +12538,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11907,7 +12551,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11925,7 +12569,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11937,7 +12581,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11950,7 +12594,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 type TidyReply struct {
@@ -11961,7 +12605,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11973,7 +12617,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11986,7 +12630,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -12001,7 +12645,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12013,7 +12657,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12026,7 +12670,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -12071,7 +12715,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12083,7 +12727,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12096,7 +12740,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12232,7 +12876,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12244,7 +12888,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12257,7 +12901,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SetAside) GetWork() string {
@@ -12306,7 +12950,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12318,7 +12962,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12331,7 +12975,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -12370,7 +13014,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12382,7 +13026,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12395,7 +13039,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -12482,7 +13126,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12494,7 +13138,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12507,7 +13151,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Output) GetTask() string {
@@ -12558,7 +13202,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12570,7 +13214,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12583,7 +13227,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Progress) GetTask() string {
@@ -12644,7 +13288,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12656,7 +13300,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12669,7 +13313,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12785,7 +13429,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12797,7 +13441,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12810,7 +13454,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12898,7 +13542,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12910,7 +13554,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12923,7 +13567,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12979,7 +13623,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12991,7 +13635,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13004,7 +13648,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -13030,7 +13674,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13042,7 +13686,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13055,7 +13699,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -13095,7 +13739,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13107,7 +13751,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13120,7 +13764,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13247,7 +13891,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13259,7 +13903,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13272,7 +13916,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -13307,7 +13951,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13319,7 +13963,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13332,7 +13976,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -13357,7 +14001,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13369,7 +14013,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13382,7 +14026,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 type Location struct {
@@ -13398,7 +14042,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13410,7 +14054,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13423,7 +14067,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Location) GetCluster() string {
@@ -13471,7 +14115,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13483,7 +14127,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13496,7 +14140,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Piece) GetData() []byte {
@@ -13520,7 +14164,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13532,7 +14176,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13545,7 +14189,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -13587,12 +14231,16 @@ type Complete struct {
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
-	Submits     []*Submit  `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
-	Access      *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
-	Condition   *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
-	LargeResult *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
-	Usage       *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
-	Files       *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
+	Submits []*Submit `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
+	// The next three fields describe the submits of a method. They are no part of Submit, so that no client can set them.
+	Timers      []*TimerChange `protobuf:"bytes,140,rep,name=timers,proto3" json:"timers,omitempty"`   // in the order of the method; see Assign.may_tie
+	Replies     []string       `protobuf:"bytes,141,rep,name=replies,proto3" json:"replies,omitempty"` // IDs of the replies. Each runs after its request, which is an earlier submission
+	Misfits     []*Misfit      `protobuf:"bytes,142,rep,name=misfits,proto3" json:"misfits,omitempty"`
+	Access      *Access        `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
+	Condition   *Condition     `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
+	LargeResult *Manifest      `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
+	Usage       *Usage         `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
+	Files       *Manifest      `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
@@ -13603,7 +14251,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13615,7 +14263,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13628,7 +14276,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Complete) GetTask() string {
@@ -13729,6 +14377,27 @@ func (x *Complete) GetSubmits() []*Submit {
 	return nil
 }
 
+func (x *Complete) GetTimers() []*TimerChange {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Complete) GetReplies() []string {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
+func (x *Complete) GetMisfits() []*Misfit {
+	if x != nil {
+		return x.Misfits
+	}
+	return nil
+}
+
 func (x *Complete) GetAccess() *Access {
 	if x != nil {
 		return x.Access
@@ -13793,7 +14462,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13805,7 +14474,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13818,7 +14487,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13875,7 +14544,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13887,7 +14556,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13900,7 +14569,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Item) GetKey() string {
@@ -13942,7 +14611,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13954,7 +14623,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13967,7 +14636,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -14001,7 +14670,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14013,7 +14682,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14026,7 +14695,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -14075,7 +14744,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14087,7 +14756,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14100,7 +14769,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Executable) GetArch() string {
@@ -14128,7 +14797,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14140,7 +14809,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14153,7 +14822,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -14188,7 +14857,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14200,7 +14869,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14213,7 +14882,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14249,7 +14918,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14261,7 +14930,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14274,7 +14943,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -14315,7 +14984,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14327,7 +14996,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14340,7 +15009,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -14368,7 +15037,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14380,7 +15049,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14393,7 +15062,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -14429,7 +15098,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14441,7 +15110,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14454,7 +15123,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -14495,7 +15164,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14507,7 +15176,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14520,7 +15189,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -14551,7 +15220,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14563,7 +15232,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14576,7 +15245,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -14754,7 +15423,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14766,7 +15435,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14779,7 +15448,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14831,6 +15500,9 @@ type Assign struct {
 	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
 	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
 	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
+	MayTie             bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
+	IsRequest          bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
+	RepliesTo          *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
 	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
 	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
 	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
@@ -14855,16 +15527,19 @@ type Assign struct {
 	Folder      string `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`    // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
-	Deployment    string `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	MayRemove     bool   `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
-	OtherCode     string `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
+	Deployment    string   `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Slots         uint32   `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                           // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
+	Pool          string   `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                              // name of these slots, which all patterns of a service share
+	Receivers     []string `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                    // for a cell: the structs whose deployed methods its namespace runs
+	MayRemove     bool     `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
+	OtherCode     string   `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14876,7 +15551,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14889,7 +15564,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Assign) GetTask() string {
@@ -15021,6 +15696,27 @@ func (x *Assign) GetLeft() int64 {
 func (x *Assign) GetAfter() []*Dependency {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *Assign) GetMayTie() bool {
+	if x != nil {
+		return x.MayTie
+	}
+	return false
+}
+
+func (x *Assign) GetIsRequest() bool {
+	if x != nil {
+		return x.IsRequest
+	}
+	return false
+}
+
+func (x *Assign) GetRepliesTo() *RequestEnd {
+	if x != nil {
+		return x.RepliesTo
 	}
 	return nil
 }
@@ -15179,6 +15875,27 @@ func (x *Assign) GetDeployment() string {
 	return ""
 }
 
+func (x *Assign) GetSlots() uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *Assign) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *Assign) GetReceivers() []string {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
 func (x *Assign) GetMayRemove() bool {
 	if x != nil {
 		return x.MayRemove
@@ -15208,7 +15925,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15220,7 +15937,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15233,7 +15950,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Dependency) GetTask() string {
@@ -15278,6 +15995,174 @@ func (x *Dependency) GetEncoded() []byte {
 	return nil
 }
 
+// RequestEnd tells a reply how its request has ended.
+type RequestEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       string                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`        // ID of its task
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`            // empty after a success
+	Unanswered    bool                   `protobuf:"varint,3,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the error comes from the farm, and not from the method
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestEnd) Reset() {
+	*x = RequestEnd{}
+	mi := &file_farm_proto_msgTypes[164]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestEnd) ProtoMessage() {}
+
+func (x *RequestEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[164]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
+func (*RequestEnd) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{164}
+}
+
+func (x *RequestEnd) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *RequestEnd) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RequestEnd) GetUnanswered() bool {
+	if x != nil {
+		return x.Unanswered
+	}
+	return false
+}
+
+// TimerChange sets or cancels a named timer of the namespace in which a method runs.
+type TimerChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"` // ID of a submission in the same report; empty: cancel the timer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerChange) Reset() {
+	*x = TimerChange{}
+	mi := &file_farm_proto_msgTypes[165]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerChange) ProtoMessage() {}
+
+func (x *TimerChange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[165]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
+func (*TimerChange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{165}
+}
+
+func (x *TimerChange) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TimerChange) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+// Misfit is a message whose arguments do not fit the method of that name in the sender's program. The sender fails,
+// unless the namespace runs another program.
+type Misfit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Misfit) Reset() {
+	*x = Misfit{}
+	mi := &file_farm_proto_msgTypes[166]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Misfit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Misfit) ProtoMessage() {}
+
+func (x *Misfit) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[166]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
+func (*Misfit) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{166}
+}
+
+func (x *Misfit) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Misfit) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Load contains the items that the worker needs to have a version of a namespace. Without Load,
 // the attempt continues from the previous attempt in the same epoch.
 type Load struct {
@@ -15292,7 +16177,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15304,7 +16189,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15317,7 +16202,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -15357,7 +16242,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15369,7 +16254,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15382,7 +16267,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Shared) GetOwn() string {
@@ -15431,7 +16316,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15443,7 +16328,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15456,7 +16341,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -15485,7 +16370,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15497,7 +16382,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15510,7 +16395,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -15546,7 +16431,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15558,7 +16443,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15571,7 +16456,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -15608,7 +16493,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15620,7 +16505,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15633,7 +16518,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -15680,7 +16565,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15692,7 +16577,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15705,7 +16590,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Commit) GetId() string {
@@ -15748,7 +16633,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15760,7 +16645,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15773,7 +16658,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15824,7 +16709,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15836,7 +16721,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15849,7 +16734,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15891,7 +16776,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15903,7 +16788,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15916,7 +16801,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15944,7 +16829,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15956,7 +16841,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15969,7 +16854,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -16002,7 +16887,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16014,7 +16899,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16027,7 +16912,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -16086,7 +16971,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16098,7 +16983,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16111,7 +16996,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -16165,7 +17050,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16177,7 +17062,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16190,7 +17075,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 type RemoveRequest struct {
@@ -16202,7 +17087,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16214,7 +17099,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16227,7 +17112,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -16248,7 +17133,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16260,7 +17145,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16273,7 +17158,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -16305,7 +17190,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16317,7 +17202,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16330,7 +17215,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 type TrustReply struct {
@@ -16342,7 +17227,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16354,7 +17239,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16367,7 +17252,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -16391,7 +17276,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16403,7 +17288,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16416,7 +17301,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Security) GetMode() string {
@@ -16469,7 +17354,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16481,7 +17366,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16494,7 +17379,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Token) GetId() string {
@@ -16600,7 +17485,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16612,7 +17497,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16625,7 +17510,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -16659,7 +17544,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16671,7 +17556,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16684,7 +17569,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -16703,7 +17588,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16715,7 +17600,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16728,7 +17613,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16747,7 +17632,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16759,7 +17644,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16772,7 +17657,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16794,7 +17679,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16806,7 +17691,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16819,7 +17704,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16846,7 +17731,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16858,7 +17743,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16871,7 +17756,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16891,7 +17776,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16903,7 +17788,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16916,7 +17801,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16935,7 +17820,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16947,7 +17832,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16960,7 +17845,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16984,7 +17869,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16996,7 +17881,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17009,7 +17894,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -17064,7 +17949,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17076,7 +17961,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17089,7 +17974,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -17108,7 +17993,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17120,7 +18005,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17133,7 +18018,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -17146,7 +18031,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17158,7 +18043,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17171,7 +18056,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -17193,7 +18078,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17205,7 +18090,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17218,7 +18103,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *Enroll) GetNode() string {
@@ -17251,7 +18136,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17263,7 +18148,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17276,7 +18161,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -17289,7 +18174,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17301,7 +18186,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17314,7 +18199,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17333,7 +18218,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xdf\x1b\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x8d\x1d\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -17351,7 +18236,10 @@ const file_farm_proto_rawDesc = "" +
 	"\fget_overview\x18\xdd\x01 \x01(\v2\x14.farm.v1.GetOverviewH\x00R\vgetOverview\x12=\n" +
 	"\rlist_attempts\x18\xde\x01 \x01(\v2\x15.farm.v1.ListAttemptsH\x00R\flistAttempts\x12.\n" +
 	"\bget_work\x18\xdf\x01 \x01(\v2\x10.farm.v1.GetWorkH\x00R\agetWork\x12:\n" +
-	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x12>\n" +
+	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x129\n" +
+	"\fget_activity\x18} \x01(\v2\x14.farm.v1.GetActivityH\x00R\vgetActivity\x126\n" +
+	"\vcount_calls\x18~ \x01(\v2\x13.farm.v1.CountCallsH\x00R\n" +
+	"countCalls\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
 	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
@@ -17393,7 +18281,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0elist_schedules\x18r \x01(\v2\x16.farm.v1.ListSchedulesH\x00R\rlistSchedules\x12B\n" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12*\n" +
 	"\x06deploy\x18\xec\x0e \x01(\v2\x0f.farm.v1.DeployH\x00R\x06deploy\x12F\n" +
-	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x12@\n" +
+	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x129\n" +
+	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x12@\n" +
 	"\x0eget_deployment\x18\xee\x0e \x01(\v2\x16.farm.v1.GetDeploymentH\x00R\rgetDeployment\x12I\n" +
 	"\x11remove_deployment\x18\xef\x0e \x01(\v2\x19.farm.v1.RemoveDeploymentH\x00R\x10removeDeployment\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
@@ -17414,7 +18303,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\xaf\v\n" +
+	"\x02op\"\x98\f\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -17425,7 +18314,10 @@ const file_farm_proto_rawDesc = "" +
 	"\boverview\x18\xdd\x01 \x01(\v2\x11.farm.v1.OverviewH\x00R\boverview\x124\n" +
 	"\battempts\x18\xde\x01 \x01(\v2\x15.farm.v1.AttemptSpansH\x00R\battempts\x12(\n" +
 	"\x04work\x18\xdf\x01 \x01(\v2\x11.farm.v1.TaskWorkH\x00R\x04work\x120\n" +
-	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x123\n" +
+	"\achanges\x18\xe0\x01 \x01(\v2\x13.farm.v1.ChangeListH\x00R\achanges\x12/\n" +
+	"\bactivity\x18} \x01(\v2\x11.farm.v1.ActivityH\x00R\bactivity\x126\n" +
+	"\vcall_counts\x18~ \x01(\v2\x13.farm.v1.CallCountsH\x00R\n" +
+	"callCounts\x123\n" +
 	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
@@ -17599,7 +18491,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eChangeSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\tR\x06change\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\xb4\x02\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xc6\x03\n" +
 	"\n" +
 	"Deployment\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
@@ -17612,16 +18504,32 @@ const file_farm_proto_rawDesc = "" +
 	"\vdescription\x18\b \x01(\fR\vdescription\x12\x1a\n" +
 	"\brestores\x18\t \x01(\x04R\brestores\x12-\n" +
 	"\aearlier\x18\n" +
-	" \x03(\v2\x13.farm.v1.DeploymentR\aearlier\"G\n" +
+	" \x03(\v2\x13.farm.v1.DeploymentR\aearlier\x12\x12\n" +
+	"\x04type\x18s \x01(\tR\x04type\x12\x1a\n" +
+	"\btogether\x18t \x03(\tR\btogether\x12\x16\n" +
+	"\x06commit\x18u \x01(\tR\x06commit\x12\x14\n" +
+	"\x05slots\x18v \x01(\rR\x05slots\x122\n" +
+	"\n" +
+	"signatures\x18w \x03(\v2\x12.farm.v1.SignatureR\n" +
+	"signatures\"p\n" +
+	"\tSignature\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1b\n" +
+	"\tis_string\x18\x03 \x03(\bR\bisString\x12\x1a\n" +
+	"\bvariadic\x18\x04 \x01(\bR\bvariadic\"+\n" +
+	"\vListMethods\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"G\n" +
 	"\x0eDeploymentList\x125\n" +
-	"\vdeployments\x18\x01 \x03(\v2\x13.farm.v1.DeploymentR\vdeployments\"\x81\x01\n" +
+	"\vdeployments\x18\x01 \x03(\v2\x13.farm.v1.DeploymentR\vdeployments\"\xc2\x01\n" +
 	"\x06Deploy\x123\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\v2\x13.farm.v1.DeploymentR\n" +
 	"deployment\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x18\n" +
 	"\achanged\x18\x03 \x03(\tR\achanged\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"\x11\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\x12\x16\n" +
+	"\x06widens\x18s \x01(\tR\x06widens\x12'\n" +
+	"\x06others\x18t \x03(\v2\x0f.farm.v1.DeployR\x06others\"\x11\n" +
 	"\x0fListDeployments\"C\n" +
 	"\rGetDeployment\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
@@ -17721,10 +18629,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"8\n" +
 	"\fGetNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05items\x18\x02 \x01(\bR\x05items\"=\n" +
+	"\x05items\x18\x02 \x01(\bR\x05items\"U\n" +
 	"\rDropNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"*\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"w\n" +
@@ -17855,7 +18764,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb1\x11\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xc6\x12\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17895,8 +18804,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x125\n" +
 	"\flarge_result\x18\x9f\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12-\n" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
-	"\x06parent\x18( \x01(\tR\x06parent\x12\x19\n" +
-	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x1a\n" +
+	"\x06parent\x18( \x01(\tR\x06parent\x12\x15\n" +
+	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
+	"\n" +
+	"replies_to\x18\x8d\x01 \x01(\tR\trepliesTo\x12\x15\n" +
+	"\x05reply\x18\x8e\x01 \x01(\tR\x05reply\x12\x19\n" +
+	"\aimports\x18\x84\x02 \x03(\tR\aimports\x12\x16\n" +
+	"\x06method\x18} \x01(\tR\x06method\x12-\n" +
+	"\x12deployment_version\x18~ \x01(\x04R\x11deploymentVersion\x12\x1a\n" +
 	"\brerun_by\x18\x85\x02 \x01(\tR\arerunBy\x12\x19\n" +
 	"\ablocked\x18\x86\x02 \x01(\bR\ablocked\x12\x14\n" +
 	"\x05queue\x18n \x01(\tR\x05queue\x12\x10\n" +
@@ -18016,16 +18931,49 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"InputRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\"\xd3\x01\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xeb\x01\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
-	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x14\n" +
+	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x16\n" +
+	"\x06method\x18} \x01(\tR\x06method\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
-	"\x05count\x18\b \x01(\bR\x05count\"\r\n" +
+	"\x05count\x18\b \x01(\bR\x05count\"L\n" +
+	"\vGetActivity\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
+	"\vonly_timers\x18\x02 \x01(\bR\n" +
+	"onlyTimers\"\xba\x02\n" +
+	"\bActivity\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12-\n" +
+	"\x12deployment_version\x18\x02 \x01(\x04R\x11deploymentVersion\x12%\n" +
+	"\x06timers\x18\x03 \x03(\v2\r.farm.v1.TaskR\x06timers\x12\x1f\n" +
+	"\vtimer_count\x18\x04 \x01(\x04R\n" +
+	"timerCount\x12-\n" +
+	"\n" +
+	"unfinished\x18\x05 \x03(\v2\r.farm.v1.TaskR\n" +
+	"unfinished\x12%\n" +
+	"\x06latest\x18\x06 \x03(\v2\r.farm.v1.TaskR\x06latest\x12%\n" +
+	"\x06failed\x18\a \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1a\n" +
+	"\bindexing\x18\b \x01(\bR\bindexing\"&\n" +
+	"\n" +
+	"CountCalls\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\"W\n" +
+	"\n" +
+	"CallCounts\x12/\n" +
+	"\amethods\x18\x01 \x03(\v2\x15.farm.v1.MethodCountsR\amethods\x12\x18\n" +
+	"\apartial\x18\x02 \x01(\bR\apartial\"\x9e\x01\n" +
+	"\fMethodCounts\x12\x16\n" +
+	"\x06method\x18\x01 \x01(\tR\x06method\x12\x14\n" +
+	"\x05calls\x18\x02 \x01(\x04R\x05calls\x12\x16\n" +
+	"\x06errors\x18\x03 \x01(\x04R\x06errors\x12\x1a\n" +
+	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
+	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
+	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
 	"\vGetOverview\"\xe3\x04\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
@@ -18538,7 +19486,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x9d\x05\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x93\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -18554,7 +19502,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12\x15\n" +
 	"\x05until\x18\x86\r \x01(\x03R\x05until\x12)\n" +
-	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
+	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12-\n" +
+	"\x06timers\x18\x8c\x01 \x03(\v2\x14.farm.v1.TimerChangeR\x06timers\x12\x19\n" +
+	"\areplies\x18\x8d\x01 \x03(\tR\areplies\x12*\n" +
+	"\amisfits\x18\x8e\x01 \x03(\v2\x0f.farm.v1.MisfitR\amisfits\x12(\n" +
 	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
@@ -18636,8 +19587,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xd0\n" +
-	"\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\x89\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -18659,7 +19609,12 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x98\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x12\n" +
 	"\x04last\x18P \x01(\bR\x04last\x12\x12\n" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
-	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
+	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x18\n" +
+	"\amay_tie\x18\x8c\x01 \x01(\bR\x06mayTie\x12\x1e\n" +
+	"\n" +
+	"is_request\x18\x8d\x01 \x01(\bR\tisRequest\x123\n" +
+	"\n" +
+	"replies_to\x18\x8e\x01 \x01(\v2\x13.farm.v1.RequestEndR\trepliesTo\x12\x15\n" +
 	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x11\n" +
 	"\x03now\x18\x86\r \x01(\x03R\x03now\x12\x1a\n" +
 	"\bmay_wait\x18\x87\r \x01(\bR\amayWait\x12\"\n" +
@@ -18684,7 +19639,10 @@ const file_farm_proto_rawDesc = "" +
 	"\acluster\x18\xe8\a \x01(\tR\acluster\x12\x1f\n" +
 	"\n" +
 	"deployment\x18\xec\x0e \x01(\tR\n" +
-	"deployment\x12\x1e\n" +
+	"deployment\x12\x15\n" +
+	"\x05slots\x18\x9b\x01 \x01(\rR\x05slots\x12\x13\n" +
+	"\x04pool\x18\x9c\x01 \x01(\tR\x04pool\x12\x1c\n" +
+	"\treceivers\x18s \x03(\tR\treceivers\x12\x1e\n" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
 	"\n" +
@@ -18697,7 +19655,20 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12 \n" +
 	"\vresult_type\x18\x83\x04 \x01(\tR\n" +
 	"resultType\x12\x19\n" +
-	"\aencoded\x18\xea\r \x01(\fR\aencoded\"[\n" +
+	"\aencoded\x18\xea\r \x01(\fR\aencoded\"\\\n" +
+	"\n" +
+	"RequestEnd\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1e\n" +
+	"\n" +
+	"unanswered\x18\x03 \x01(\bR\n" +
+	"unanswered\"5\n" +
+	"\vTimerChange\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04task\x18\x02 \x01(\tR\x04task\">\n" +
+	"\x06Misfit\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"[\n" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +
@@ -18919,7 +19890,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 201)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 211)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18946,508 +19917,533 @@ var file_farm_proto_goTypes = []any{
 	(*ListSchedules)(nil),     // 22: farm.v1.ListSchedules
 	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
 	(*Deployment)(nil),        // 24: farm.v1.Deployment
-	(*DeploymentList)(nil),    // 25: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 26: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 27: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 28: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 29: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 30: farm.v1.Unique
-	(*ListQueues)(nil),        // 31: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 32: farm.v1.SetQueue
-	(*Rate)(nil),              // 33: farm.v1.Rate
-	(*QueueList)(nil),         // 34: farm.v1.QueueList
-	(*Queue)(nil),             // 35: farm.v1.Queue
-	(*QueueKey)(nil),          // 36: farm.v1.QueueKey
-	(*Wait)(nil),              // 37: farm.v1.Wait
-	(*Cancel)(nil),            // 38: farm.v1.Cancel
-	(*GetTask)(nil),           // 39: farm.v1.GetTask
-	(*ListTasks)(nil),         // 40: farm.v1.ListTasks
-	(*GetKey)(nil),            // 41: farm.v1.GetKey
-	(*SetKey)(nil),            // 42: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 43: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 44: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 45: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 46: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 47: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 48: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 49: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 50: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 51: farm.v1.CheckCode
-	(*Findings)(nil),          // 52: farm.v1.Findings
-	(*Finding)(nil),           // 53: farm.v1.Finding
-	(*OpenJob)(nil),           // 54: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 55: farm.v1.JobSpec
-	(*Here)(nil),              // 56: farm.v1.Here
-	(*FileID)(nil),            // 57: farm.v1.FileID
-	(*SealJob)(nil),           // 58: farm.v1.SealJob
-	(*GetJob)(nil),            // 59: farm.v1.GetJob
-	(*LimitJob)(nil),          // 60: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 61: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 62: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 63: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 64: farm.v1.JobLimits
-	(*Receipt)(nil),           // 65: farm.v1.Receipt
-	(*ListJobs)(nil),          // 66: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 67: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 68: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 69: farm.v1.StopWorker
-	(*Task)(nil),              // 70: farm.v1.Task
-	(*AttemptLog)(nil),        // 71: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 72: farm.v1.TaskError
-	(*Outcome)(nil),           // 73: farm.v1.Outcome
-	(*SlowStep)(nil),          // 74: farm.v1.SlowStep
-	(*InputError)(nil),        // 75: farm.v1.InputError
-	(*FailureList)(nil),       // 76: farm.v1.FailureList
-	(*Failure)(nil),           // 77: farm.v1.Failure
-	(*TaskList)(nil),          // 78: farm.v1.TaskList
-	(*InputRange)(nil),        // 79: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 80: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 81: farm.v1.GetOverview
-	(*Overview)(nil),          // 82: farm.v1.Overview
-	(*QueueActivity)(nil),     // 83: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 84: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 85: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 86: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 87: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 88: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 89: farm.v1.GetWork
-	(*TaskWork)(nil),          // 90: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 91: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 92: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 93: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 94: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 95: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 96: farm.v1.Variable
-	(*NamespaceList)(nil),     // 97: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 98: farm.v1.Namespace
-	(*History)(nil),           // 99: farm.v1.History
-	(*Version)(nil),           // 100: farm.v1.Version
-	(*ListMessages)(nil),      // 101: farm.v1.ListMessages
-	(*MessageList)(nil),       // 102: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 103: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 104: farm.v1.Declaration
-	(*Job)(nil),               // 105: farm.v1.Job
-	(*JobWorker)(nil),         // 106: farm.v1.JobWorker
-	(*Straggler)(nil),         // 107: farm.v1.Straggler
-	(*JobWait)(nil),           // 108: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 109: farm.v1.RemoveJob
-	(*JobList)(nil),           // 110: farm.v1.JobList
-	(*Status)(nil),            // 111: farm.v1.Status
-	(*Retention)(nil),         // 112: farm.v1.Retention
-	(*QueueRetention)(nil),    // 113: farm.v1.QueueRetention
-	(*Problem)(nil),           // 114: farm.v1.Problem
-	(*LimitUsage)(nil),        // 115: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 116: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 117: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 118: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 119: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 120: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 121: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 122: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 123: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 124: farm.v1.TidyReply
-	(*Mark)(nil),              // 125: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 126: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 127: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 128: farm.v1.WatchRequest
-	(*Event)(nil),             // 129: farm.v1.Event
-	(*Output)(nil),            // 130: farm.v1.Output
-	(*Progress)(nil),          // 131: farm.v1.Progress
-	(*FromWorker)(nil),        // 132: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 133: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 134: farm.v1.CheckpointReply
-	(*Use)(nil),               // 135: farm.v1.Use
-	(*Slots)(nil),             // 136: farm.v1.Slots
-	(*Hello)(nil),             // 137: farm.v1.Hello
-	(*Resources)(nil),         // 138: farm.v1.Resources
-	(*Usage)(nil),             // 139: farm.v1.Usage
-	(*LocateRequest)(nil),     // 140: farm.v1.LocateRequest
-	(*Location)(nil),          // 141: farm.v1.Location
-	(*Piece)(nil),             // 142: farm.v1.Piece
-	(*AttemptRef)(nil),        // 143: farm.v1.AttemptRef
-	(*Complete)(nil),          // 144: farm.v1.Complete
-	(*Condition)(nil),         // 145: farm.v1.Condition
-	(*Item)(nil),              // 146: farm.v1.Item
-	(*Manifest)(nil),          // 147: farm.v1.Manifest
-	(*Attachments)(nil),       // 148: farm.v1.Attachments
-	(*Executable)(nil),        // 149: farm.v1.Executable
-	(*OfferParts)(nil),        // 150: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 151: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 152: farm.v1.PutParts
-	(*PartsKept)(nil),         // 153: farm.v1.PartsKept
-	(*GetParts)(nil),          // 154: farm.v1.GetParts
-	(*PartsFound)(nil),        // 155: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 156: farm.v1.ToWorker
-	(*Instruction)(nil),       // 157: farm.v1.Instruction
-	(*Welcome)(nil),           // 158: farm.v1.Welcome
-	(*Assign)(nil),            // 159: farm.v1.Assign
-	(*Dependency)(nil),        // 160: farm.v1.Dependency
-	(*Load)(nil),              // 161: farm.v1.Load
-	(*Shared)(nil),            // 162: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 163: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 164: farm.v1.Stamp
-	(*Access)(nil),            // 165: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 166: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 167: farm.v1.Commit
-	(*ReadVariables)(nil),     // 168: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 169: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 170: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 171: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 172: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 173: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 174: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 175: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 176: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 177: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 178: farm.v1.TrustReply
-	(*Security)(nil),          // 179: farm.v1.Security
-	(*Token)(nil),             // 180: farm.v1.Token
-	(*CreateToken)(nil),       // 181: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 182: farm.v1.ListTokens
-	(*TokenList)(nil),         // 183: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 184: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 185: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 186: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 187: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 188: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 189: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 190: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 191: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 192: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 193: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 194: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 195: farm.v1.BackupData
-	nil,                       // 196: farm.v1.Work.ArgsEntry
-	nil,                       // 197: farm.v1.Work.FilesEntry
-	nil,                       // 198: farm.v1.Submit.ResourcesEntry
-	nil,                       // 199: farm.v1.JobSpec.FilesEntry
-	nil,                       // 200: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 201: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 202: farm.v1.Overview.TasksEntry
-	nil,                       // 203: farm.v1.TaskWork.FilesEntry
-	nil,                       // 204: farm.v1.Resources.CountedEntry
+	(*Signature)(nil),         // 25: farm.v1.Signature
+	(*ListMethods)(nil),       // 26: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 27: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 28: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 29: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 30: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 31: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 32: farm.v1.Unique
+	(*ListQueues)(nil),        // 33: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 34: farm.v1.SetQueue
+	(*Rate)(nil),              // 35: farm.v1.Rate
+	(*QueueList)(nil),         // 36: farm.v1.QueueList
+	(*Queue)(nil),             // 37: farm.v1.Queue
+	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
+	(*Wait)(nil),              // 39: farm.v1.Wait
+	(*Cancel)(nil),            // 40: farm.v1.Cancel
+	(*GetTask)(nil),           // 41: farm.v1.GetTask
+	(*ListTasks)(nil),         // 42: farm.v1.ListTasks
+	(*GetKey)(nil),            // 43: farm.v1.GetKey
+	(*SetKey)(nil),            // 44: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 45: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 46: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 47: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 48: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 49: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 50: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 51: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 52: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 53: farm.v1.CheckCode
+	(*Findings)(nil),          // 54: farm.v1.Findings
+	(*Finding)(nil),           // 55: farm.v1.Finding
+	(*OpenJob)(nil),           // 56: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 57: farm.v1.JobSpec
+	(*Here)(nil),              // 58: farm.v1.Here
+	(*FileID)(nil),            // 59: farm.v1.FileID
+	(*SealJob)(nil),           // 60: farm.v1.SealJob
+	(*GetJob)(nil),            // 61: farm.v1.GetJob
+	(*LimitJob)(nil),          // 62: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 63: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 64: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 65: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 66: farm.v1.JobLimits
+	(*Receipt)(nil),           // 67: farm.v1.Receipt
+	(*ListJobs)(nil),          // 68: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 69: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 70: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 71: farm.v1.StopWorker
+	(*Task)(nil),              // 72: farm.v1.Task
+	(*AttemptLog)(nil),        // 73: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 74: farm.v1.TaskError
+	(*Outcome)(nil),           // 75: farm.v1.Outcome
+	(*SlowStep)(nil),          // 76: farm.v1.SlowStep
+	(*InputError)(nil),        // 77: farm.v1.InputError
+	(*FailureList)(nil),       // 78: farm.v1.FailureList
+	(*Failure)(nil),           // 79: farm.v1.Failure
+	(*TaskList)(nil),          // 80: farm.v1.TaskList
+	(*InputRange)(nil),        // 81: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 82: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 83: farm.v1.GetActivity
+	(*Activity)(nil),          // 84: farm.v1.Activity
+	(*CountCalls)(nil),        // 85: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 86: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 87: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 88: farm.v1.GetOverview
+	(*Overview)(nil),          // 89: farm.v1.Overview
+	(*QueueActivity)(nil),     // 90: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 91: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 92: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 93: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 94: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 95: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 96: farm.v1.GetWork
+	(*TaskWork)(nil),          // 97: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 98: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 99: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 100: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 101: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 102: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 103: farm.v1.Variable
+	(*NamespaceList)(nil),     // 104: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 105: farm.v1.Namespace
+	(*History)(nil),           // 106: farm.v1.History
+	(*Version)(nil),           // 107: farm.v1.Version
+	(*ListMessages)(nil),      // 108: farm.v1.ListMessages
+	(*MessageList)(nil),       // 109: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 110: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 111: farm.v1.Declaration
+	(*Job)(nil),               // 112: farm.v1.Job
+	(*JobWorker)(nil),         // 113: farm.v1.JobWorker
+	(*Straggler)(nil),         // 114: farm.v1.Straggler
+	(*JobWait)(nil),           // 115: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 116: farm.v1.RemoveJob
+	(*JobList)(nil),           // 117: farm.v1.JobList
+	(*Status)(nil),            // 118: farm.v1.Status
+	(*Retention)(nil),         // 119: farm.v1.Retention
+	(*QueueRetention)(nil),    // 120: farm.v1.QueueRetention
+	(*Problem)(nil),           // 121: farm.v1.Problem
+	(*LimitUsage)(nil),        // 122: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 123: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 124: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 125: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 126: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 127: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 128: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 129: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 130: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 131: farm.v1.TidyReply
+	(*Mark)(nil),              // 132: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 133: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 134: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 135: farm.v1.WatchRequest
+	(*Event)(nil),             // 136: farm.v1.Event
+	(*Output)(nil),            // 137: farm.v1.Output
+	(*Progress)(nil),          // 138: farm.v1.Progress
+	(*FromWorker)(nil),        // 139: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 140: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 141: farm.v1.CheckpointReply
+	(*Use)(nil),               // 142: farm.v1.Use
+	(*Slots)(nil),             // 143: farm.v1.Slots
+	(*Hello)(nil),             // 144: farm.v1.Hello
+	(*Resources)(nil),         // 145: farm.v1.Resources
+	(*Usage)(nil),             // 146: farm.v1.Usage
+	(*LocateRequest)(nil),     // 147: farm.v1.LocateRequest
+	(*Location)(nil),          // 148: farm.v1.Location
+	(*Piece)(nil),             // 149: farm.v1.Piece
+	(*AttemptRef)(nil),        // 150: farm.v1.AttemptRef
+	(*Complete)(nil),          // 151: farm.v1.Complete
+	(*Condition)(nil),         // 152: farm.v1.Condition
+	(*Item)(nil),              // 153: farm.v1.Item
+	(*Manifest)(nil),          // 154: farm.v1.Manifest
+	(*Attachments)(nil),       // 155: farm.v1.Attachments
+	(*Executable)(nil),        // 156: farm.v1.Executable
+	(*OfferParts)(nil),        // 157: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 158: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 159: farm.v1.PutParts
+	(*PartsKept)(nil),         // 160: farm.v1.PartsKept
+	(*GetParts)(nil),          // 161: farm.v1.GetParts
+	(*PartsFound)(nil),        // 162: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 163: farm.v1.ToWorker
+	(*Instruction)(nil),       // 164: farm.v1.Instruction
+	(*Welcome)(nil),           // 165: farm.v1.Welcome
+	(*Assign)(nil),            // 166: farm.v1.Assign
+	(*Dependency)(nil),        // 167: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 168: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 169: farm.v1.TimerChange
+	(*Misfit)(nil),            // 170: farm.v1.Misfit
+	(*Load)(nil),              // 171: farm.v1.Load
+	(*Shared)(nil),            // 172: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 173: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 174: farm.v1.Stamp
+	(*Access)(nil),            // 175: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 176: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 177: farm.v1.Commit
+	(*ReadVariables)(nil),     // 178: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 179: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 180: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 181: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 182: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 183: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 184: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 185: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 186: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 187: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 188: farm.v1.TrustReply
+	(*Security)(nil),          // 189: farm.v1.Security
+	(*Token)(nil),             // 190: farm.v1.Token
+	(*CreateToken)(nil),       // 191: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 192: farm.v1.ListTokens
+	(*TokenList)(nil),         // 193: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 194: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 195: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 196: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 197: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 198: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 199: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 200: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 201: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 202: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 203: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 204: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 205: farm.v1.BackupData
+	nil,                       // 206: farm.v1.Work.ArgsEntry
+	nil,                       // 207: farm.v1.Work.FilesEntry
+	nil,                       // 208: farm.v1.Submit.ResourcesEntry
+	nil,                       // 209: farm.v1.JobSpec.FilesEntry
+	nil,                       // 210: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 211: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 212: farm.v1.Overview.TasksEntry
+	nil,                       // 213: farm.v1.TaskWork.FilesEntry
+	nil,                       // 214: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	37,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	38,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	39,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	40,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	80,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	81,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	86,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	89,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	91,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	95,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	101, // 13: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	41,  // 14: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	42,  // 15: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	43,  // 16: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	44,  // 17: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	45,  // 18: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	46,  // 19: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	47,  // 20: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	48,  // 21: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	49,  // 22: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	50,  // 23: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	168, // 24: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	167, // 25: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	51,  // 26: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	54,  // 27: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	58,  // 28: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	59,  // 29: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	61,  // 30: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	60,  // 31: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	109, // 32: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	65,  // 33: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	66,  // 34: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	62,  // 35: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	63,  // 36: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	67,  // 37: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	31,  // 38: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	32,  // 39: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 40: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 41: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 42: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 43: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 44: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 45: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	26,  // 46: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	27,  // 47: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	28,  // 48: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	29,  // 49: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	68,  // 50: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	69,  // 51: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 52: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	181, // 53: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	182, // 54: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	184, // 55: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	186, // 56: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	185, // 57: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	187, // 58: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	190, // 59: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	191, // 60: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	192, // 61: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	193, // 62: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	116, // 63: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 64: farm.v1.Reply.error:type_name -> farm.v1.Error
-	70,  // 65: farm.v1.Reply.task:type_name -> farm.v1.Task
-	78,  // 66: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	82,  // 67: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	87,  // 68: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	90,  // 69: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	92,  // 70: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	102, // 71: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	96,  // 72: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	169, // 73: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	97,  // 74: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	98,  // 75: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	99,  // 76: farm.v1.Reply.history:type_name -> farm.v1.History
-	52,  // 77: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	105, // 78: farm.v1.Reply.job:type_name -> farm.v1.Job
-	110, // 79: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	76,  // 80: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	65,  // 81: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	111, // 82: farm.v1.Reply.status:type_name -> farm.v1.Status
-	34,  // 83: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 84: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 85: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 86: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	25,  // 87: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	126, // 88: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 89: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	179, // 90: farm.v1.Reply.security:type_name -> farm.v1.Security
-	183, // 91: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	188, // 92: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 93: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 94: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	196, // 95: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	42,  // 96: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	197, // 97: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	79,  // 98: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 99: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 100: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 101: farm.v1.Submit.work:type_name -> farm.v1.Work
-	30,  // 102: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	198, // 103: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	148, // 104: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 105: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 106: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 107: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 108: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 109: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 110: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 111: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	24,  // 112: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 113: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	33,  // 114: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	33,  // 115: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	35,  // 116: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	33,  // 117: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	33,  // 118: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	36,  // 119: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	147, // 120: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	146, // 121: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	53,  // 122: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	55,  // 123: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	199, // 124: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	148, // 125: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	200, // 126: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	56,  // 127: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	57,  // 128: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	57,  // 129: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	72,  // 130: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	75,  // 131: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	75,  // 132: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	147, // 133: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	147, // 134: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	131, // 135: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	71,  // 136: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 137: farm.v1.Task.options:type_name -> farm.v1.Submit
-	147, // 138: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	201, // 139: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 140: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 141: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	74,  // 142: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	72,  // 143: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	139, // 144: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	72,  // 145: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	75,  // 146: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	75,  // 147: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	147, // 148: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 149: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	74,  // 150: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	72,  // 151: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	77,  // 152: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	72,  // 153: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	70,  // 154: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	79,  // 155: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	40,  // 156: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	202, // 157: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	83,  // 158: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	84,  // 159: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	84,  // 160: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	84,  // 161: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	85,  // 162: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	84,  // 163: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	107, // 164: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	88,  // 165: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	139, // 166: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 167: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	203, // 168: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	148, // 169: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	93,  // 170: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	94,  // 171: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	147, // 172: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	98,  // 173: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	103, // 174: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	104, // 175: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	146, // 176: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	100, // 177: farm.v1.History.versions:type_name -> farm.v1.Version
-	70,  // 178: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	55,  // 179: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	64,  // 180: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	108, // 181: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	107, // 182: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	106, // 183: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	105, // 184: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	117, // 185: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	126, // 186: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	35,  // 187: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	179, // 188: farm.v1.Status.security:type_name -> farm.v1.Security
-	114, // 189: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	112, // 190: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	113, // 191: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	125, // 192: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	171, // 193: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	115, // 194: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	118, // 195: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	138, // 196: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	138, // 197: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	127, // 198: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	130, // 199: farm.v1.Event.output:type_name -> farm.v1.Output
-	131, // 200: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	70,  // 201: farm.v1.Event.task:type_name -> farm.v1.Task
-	137, // 202: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	144, // 203: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	143, // 204: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	143, // 205: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	130, // 206: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	131, // 207: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	136, // 208: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	133, // 209: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	135, // 210: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	147, // 211: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 212: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	147, // 213: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	143, // 214: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	143, // 215: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	138, // 216: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	204, // 217: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 218: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	146, // 219: farm.v1.Complete.put:type_name -> farm.v1.Item
-	73,  // 220: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 221: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	165, // 222: farm.v1.Complete.access:type_name -> farm.v1.Access
-	145, // 223: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	147, // 224: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	139, // 225: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	147, // 226: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	147, // 227: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	149, // 228: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	147, // 229: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	147, // 230: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	147, // 231: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	147, // 232: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	147, // 233: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 234: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 235: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 236: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	157, // 237: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	158, // 238: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	159, // 239: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	143, // 240: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	143, // 241: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	143, // 242: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	143, // 243: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	134, // 244: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	158, // 245: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	55,  // 246: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	161, // 247: farm.v1.Assign.load:type_name -> farm.v1.Load
-	162, // 248: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	147, // 249: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	160, // 250: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	138, // 251: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	148, // 252: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	147, // 253: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	146, // 254: farm.v1.Load.items:type_name -> farm.v1.Item
-	163, // 255: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	143, // 256: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	164, // 257: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	146, // 258: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	164, // 259: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	166, // 260: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	42,  // 261: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	146, // 262: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	165, // 263: farm.v1.Commit.access:type_name -> farm.v1.Access
-	41,  // 264: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	164, // 265: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	164, // 266: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	170, // 267: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	96,  // 268: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 269: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	171, // 270: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	171, // 271: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 272: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	180, // 273: farm.v1.Security.token:type_name -> farm.v1.Token
-	180, // 274: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	180, // 275: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	189, // 276: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 277: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 278: farm.v1.Farm.One:input_type -> farm.v1.Call
-	128, // 279: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	194, // 280: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	132, // 281: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	140, // 282: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	142, // 283: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	150, // 284: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	152, // 285: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	154, // 286: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	119, // 287: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	154, // 288: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	121, // 289: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	123, // 290: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	172, // 291: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	173, // 292: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	175, // 293: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	174, // 294: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	177, // 295: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 296: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 297: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	129, // 298: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	195, // 299: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	156, // 300: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	141, // 301: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	142, // 302: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	151, // 303: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	153, // 304: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	155, // 305: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	120, // 306: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	155, // 307: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	122, // 308: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	124, // 309: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	117, // 310: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	176, // 311: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	176, // 312: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	176, // 313: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	178, // 314: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	296, // [296:315] is the sub-list for method output_type
-	277, // [277:296] is the sub-list for method input_type
-	277, // [277:277] is the sub-list for extension type_name
-	277, // [277:277] is the sub-list for extension extendee
-	0,   // [0:277] is the sub-list for field type_name
+	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	41,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	42,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	82,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	88,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	93,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	96,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	98,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	83,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	85,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	102, // 14: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	108, // 15: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	43,  // 16: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	44,  // 17: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	45,  // 18: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	46,  // 19: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	47,  // 20: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	48,  // 21: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	49,  // 22: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	50,  // 23: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	51,  // 24: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	52,  // 25: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	178, // 26: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	177, // 27: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	53,  // 28: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	56,  // 29: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	60,  // 30: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	61,  // 31: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	63,  // 32: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	62,  // 33: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	116, // 34: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	67,  // 35: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	68,  // 36: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	64,  // 37: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	65,  // 38: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	69,  // 39: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	33,  // 40: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	34,  // 41: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	13,  // 42: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	14,  // 43: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	20,  // 44: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	21,  // 45: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	22,  // 46: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	23,  // 47: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	28,  // 48: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	29,  // 49: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	26,  // 50: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	30,  // 51: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	31,  // 52: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	70,  // 53: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	71,  // 54: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 55: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	191, // 56: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	192, // 57: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	194, // 58: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	196, // 59: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	195, // 60: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	197, // 61: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	200, // 62: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	201, // 63: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	202, // 64: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	203, // 65: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	123, // 66: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 67: farm.v1.Reply.error:type_name -> farm.v1.Error
+	72,  // 68: farm.v1.Reply.task:type_name -> farm.v1.Task
+	80,  // 69: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	89,  // 70: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	94,  // 71: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	97,  // 72: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	99,  // 73: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	84,  // 74: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	86,  // 75: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	109, // 76: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	103, // 77: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	179, // 78: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	104, // 79: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	105, // 80: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	106, // 81: farm.v1.Reply.history:type_name -> farm.v1.History
+	54,  // 82: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	112, // 83: farm.v1.Reply.job:type_name -> farm.v1.Job
+	117, // 84: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	78,  // 85: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	67,  // 86: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	118, // 87: farm.v1.Reply.status:type_name -> farm.v1.Status
+	36,  // 88: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 89: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 90: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 91: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	27,  // 92: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	133, // 93: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 94: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	189, // 95: farm.v1.Reply.security:type_name -> farm.v1.Security
+	193, // 96: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	198, // 97: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 98: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 99: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	206, // 100: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	44,  // 101: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	207, // 102: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	81,  // 103: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 104: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 105: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 106: farm.v1.Submit.work:type_name -> farm.v1.Work
+	32,  // 107: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	208, // 108: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	155, // 109: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 110: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 111: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 112: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 113: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 114: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 115: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 116: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	25,  // 117: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	24,  // 118: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 119: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	28,  // 120: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	35,  // 121: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	35,  // 122: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	37,  // 123: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	35,  // 124: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	35,  // 125: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	38,  // 126: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	154, // 127: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	153, // 128: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	55,  // 129: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	57,  // 130: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	209, // 131: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	155, // 132: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	210, // 133: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	58,  // 134: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	59,  // 135: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	59,  // 136: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	74,  // 137: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	77,  // 138: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	77,  // 139: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	154, // 140: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	154, // 141: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	138, // 142: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	73,  // 143: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 144: farm.v1.Task.options:type_name -> farm.v1.Submit
+	154, // 145: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	211, // 146: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 147: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 148: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	76,  // 149: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	74,  // 150: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	146, // 151: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	74,  // 152: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	77,  // 153: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	77,  // 154: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	154, // 155: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 156: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	76,  // 157: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	74,  // 158: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	79,  // 159: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	74,  // 160: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	72,  // 161: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	81,  // 162: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	42,  // 163: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	72,  // 164: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	72,  // 165: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	72,  // 166: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	72,  // 167: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	87,  // 168: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	212, // 169: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	90,  // 170: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	91,  // 171: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	91,  // 172: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	91,  // 173: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	92,  // 174: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	91,  // 175: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	114, // 176: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	95,  // 177: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	146, // 178: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 179: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	213, // 180: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	155, // 181: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	100, // 182: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	101, // 183: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	154, // 184: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	105, // 185: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	110, // 186: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	111, // 187: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	153, // 188: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	107, // 189: farm.v1.History.versions:type_name -> farm.v1.Version
+	72,  // 190: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	57,  // 191: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	66,  // 192: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	115, // 193: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	114, // 194: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	113, // 195: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	112, // 196: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	124, // 197: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	133, // 198: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 199: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	189, // 200: farm.v1.Status.security:type_name -> farm.v1.Security
+	121, // 201: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	119, // 202: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	120, // 203: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	132, // 204: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	181, // 205: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	122, // 206: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	125, // 207: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	145, // 208: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	145, // 209: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	134, // 210: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	137, // 211: farm.v1.Event.output:type_name -> farm.v1.Output
+	138, // 212: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	72,  // 213: farm.v1.Event.task:type_name -> farm.v1.Task
+	144, // 214: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	151, // 215: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	150, // 216: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	150, // 217: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	137, // 218: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	138, // 219: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	143, // 220: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	140, // 221: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	142, // 222: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	154, // 223: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 224: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	154, // 225: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	150, // 226: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	150, // 227: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	145, // 228: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	214, // 229: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 230: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	153, // 231: farm.v1.Complete.put:type_name -> farm.v1.Item
+	75,  // 232: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 233: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	169, // 234: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	170, // 235: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	175, // 236: farm.v1.Complete.access:type_name -> farm.v1.Access
+	152, // 237: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	154, // 238: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	146, // 239: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	154, // 240: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	154, // 241: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	156, // 242: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	154, // 243: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	154, // 244: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	154, // 245: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	154, // 246: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	154, // 247: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 248: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 249: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 250: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	164, // 251: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	165, // 252: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	166, // 253: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	150, // 254: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	150, // 255: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	150, // 256: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	150, // 257: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	141, // 258: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	165, // 259: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	57,  // 260: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	171, // 261: farm.v1.Assign.load:type_name -> farm.v1.Load
+	172, // 262: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	154, // 263: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	167, // 264: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	168, // 265: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	145, // 266: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	155, // 267: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	154, // 268: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	153, // 269: farm.v1.Load.items:type_name -> farm.v1.Item
+	173, // 270: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	150, // 271: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	174, // 272: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	153, // 273: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	174, // 274: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	176, // 275: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	44,  // 276: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	153, // 277: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	175, // 278: farm.v1.Commit.access:type_name -> farm.v1.Access
+	43,  // 279: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	174, // 280: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	174, // 281: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	180, // 282: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	103, // 283: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 284: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	181, // 285: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	181, // 286: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 287: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	190, // 288: farm.v1.Security.token:type_name -> farm.v1.Token
+	190, // 289: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	190, // 290: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	199, // 291: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 292: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 293: farm.v1.Farm.One:input_type -> farm.v1.Call
+	135, // 294: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	204, // 295: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	139, // 296: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	147, // 297: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	149, // 298: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	157, // 299: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	159, // 300: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	161, // 301: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	126, // 302: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	161, // 303: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	128, // 304: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	130, // 305: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	182, // 306: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	183, // 307: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	185, // 308: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	184, // 309: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	187, // 310: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 311: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 312: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	136, // 313: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	205, // 314: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	163, // 315: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	148, // 316: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	149, // 317: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	158, // 318: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	160, // 319: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	162, // 320: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	127, // 321: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	162, // 322: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	129, // 323: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	131, // 324: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	124, // 325: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	186, // 326: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	186, // 327: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	186, // 328: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	188, // 329: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	311, // [311:330] is the sub-list for method output_type
+	292, // [292:311] is the sub-list for method input_type
+	292, // [292:292] is the sub-list for extension type_name
+	292, // [292:292] is the sub-list for extension extendee
+	0,   // [0:292] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -19466,6 +20462,8 @@ func file_farm_proto_init() {
 		(*Call_ListAttempts)(nil),
 		(*Call_GetWork)(nil),
 		(*Call_ListChanges)(nil),
+		(*Call_GetActivity)(nil),
+		(*Call_CountCalls)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
 		(*Call_Get)(nil),
@@ -19502,6 +20500,7 @@ func file_farm_proto_init() {
 		(*Call_ChangeSchedule)(nil),
 		(*Call_Deploy)(nil),
 		(*Call_ListDeployments)(nil),
+		(*Call_ListMethods)(nil),
 		(*Call_GetDeployment)(nil),
 		(*Call_RemoveDeployment)(nil),
 		(*Call_DrainWorker)(nil),
@@ -19526,6 +20525,8 @@ func file_farm_proto_init() {
 		(*Reply_Attempts)(nil),
 		(*Reply_Work)(nil),
 		(*Reply_Changes)(nil),
+		(*Reply_Activity)(nil),
+		(*Reply_CallCounts)(nil),
 		(*Reply_Messages)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
@@ -19549,18 +20550,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[28].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[52].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[101].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[125].OneofWrappers = []any{
+	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[54].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[108].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[132].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[153].OneofWrappers = []any{
+	file_farm_proto_msgTypes[160].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -19572,14 +20573,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[168].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[178].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   201,
+			NumMessages:   211,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
