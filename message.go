@@ -128,10 +128,9 @@ type Reply[T any] struct {
 	_       host.ReplyMark
 	Request string // the ID that Send has returned
 	Value   T      // zero unless Err is nil
-	// Err has the text of the error that the method has returned, or wraps ErrNoAnswer. The receiver is then unchanged.
+	// Err has the text of the error that the method has returned, or the reason for Unanswered. The receiver is then unchanged.
 	Err error
+	// Unanswered reports that the request was cancelled, has passed its deadline, or was removed after a failure. An attempt
+	// may still have acted outside farm.
+	Unanswered bool
 }
-
-// ErrNoAnswer is in a Reply whose request was cancelled, has passed its deadline, or was removed after a failure. An attempt
-// may still have acted outside farm.
-var ErrNoAnswer = host.ErrNoAnswer

@@ -28,7 +28,7 @@ func (o *Order) Place(seat string) {
 }
 
 func (o *Order) Reserved(r farm.Reply[int], seat string) {
-	if errors.Is(r.Err, farm.ErrNoAnswer) {
+	if r.Unanswered {
 		r.Err = errors.New("no answer")
 	}
 	o.Log = append(o.Log, fmt.Sprintf("%s %d %v", seat, r.Value, r.Err))

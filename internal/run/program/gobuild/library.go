@@ -132,7 +132,7 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 // forwardingFile is the name of the file with the result of forwardingSource.
 const forwardingFile = "farm.go"
 
-// forwardingSource returns a package farm that forwards to the runtime's functions, variables and types.
+// forwardingSource returns a package farm that forwards to the runtime's functions and types.
 func forwardingSource(importPath string) ([]byte, error) {
 	files, err := runtimesrc.Files(importPath)
 	if err != nil {
@@ -159,8 +159,6 @@ func forwardingSource(importPath string) ([]byte, error) {
 					forward(token.VAR, n.Name)
 				}
 				return false
-			case *ast.ValueSpec:
-				forward(token.VAR, n.Names[0])
 			case *ast.TypeSpec:
 				if n.TypeParams == nil {
 					forward(token.TYPE, n.Name)

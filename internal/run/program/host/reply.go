@@ -12,9 +12,6 @@ import (
 // ReplyMark is the type of the first field of each farm.Reply.
 type ReplyMark struct{}
 
-// ErrNoAnswer is farm.ErrNoAnswer.
-var ErrNoAnswer = errors.New("the request has got no answer")
-
 // ignoredResult is the type of the value in a reply that does not read it.
 var ignoredResult = reflect.TypeFor[struct{}]()
 
@@ -46,7 +43,8 @@ func setReply(reply reflect.Value, end protocol.RequestEnd, result protocol.Depe
 	reply.FieldByName("Request").SetString(end.Request)
 	switch to := reply.FieldByName("Value"); {
 	case end.Unanswered:
-		reply.FieldByName("Err").Set(reflect.ValueOf(fmt.Errorf("%w: %s", ErrNoAnswer, end.Error)))
+		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New("the request has got no answer: " + end.Error)))
+		reply.FieldByName("Unanswered").SetBool(true)
 	case end.Error != "":
 		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New(end.Error)))
 	case to.Type() == ignoredResult:

@@ -24,7 +24,10 @@ func (*Seat) Reserve(size int) (Ticket, error) {
 	return Ticket{image: make([]byte, size)}, nil
 }
 
-type Order struct{ Replies int }
+type Order struct {
+	Replies int
+	Last    error
+}
 
 func (o *Order) Place(size int, delay, within time.Duration) string {
 	to := farm.To(farm.Namespace() + "-seat").After(delay).With(farm.Task{Within: within, Key: "seats"})
@@ -33,7 +36,8 @@ func (o *Order) Place(size int, delay, within time.Duration) string {
 
 func (o *Order) Reserved(r farm.Reply[Ticket], size int) string {
 	o.Replies++
-	if errors.Is(r.Err, farm.ErrNoAnswer) {
+	o.Last = r.Err
+	if r.Unanswered {
 		return r.Request + ": no answer"
 	}
 	return fmt.Sprintf("%s: %d of %d, %v", r.Request, len(r.Value.image), size, r.Err)
