@@ -95,7 +95,7 @@ func StartProgram(spec Program) (*Process, error) {
 		p.Wait()
 		return nil, err
 	}
-	go p.watch()
+	go p.watch(spec.OneOfMany)
 	return p, nil
 }
 
@@ -246,7 +246,7 @@ func (p *Process) limitThreads(threads int64) {
 }
 
 // watch enforces Limits.Memory until the process ends.
-func (p *Process) watch() {
+func (p *Process) watch(isOneOfMany bool) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	var rest procfs.Rest
@@ -255,7 +255,7 @@ func (p *Process) watch() {
 		case <-p.done:
 			return
 		case <-tick.C:
-			if !rest.Lasts(p.reader.CPU()) {
+			if !isOneOfMany || !rest.Lasts(p.reader.CPU()) {
 				p.Usage()
 			}
 		}

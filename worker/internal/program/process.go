@@ -86,6 +86,7 @@ func (x *execution) start(p *process) (err error) {
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
 		ExactReplies: true, ReadsWhole: true, Memory: x.memory}
+	p.isOneOfMany = x.attempt.Pooled && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -97,6 +98,7 @@ func (x *execution) start(p *process) (err error) {
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
 		Files:     []*os.File{pipes.Requests, pipes.Responses},
 		FileBytes: x.cfg.FileBytes,
+		OneOfMany: p.isOneOfMany,
 		Plain:     x.cfg.Plain != nil,
 		Limits:    x.sandboxLimits(p, p.widestRoom),
 	})
@@ -105,7 +107,6 @@ func (x *execution) start(p *process) (err error) {
 	}
 	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Reader())
 	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
-	p.isOneOfMany = x.attempt.Pooled && x.cfg.Plain == nil
 	return nil
 }
 
@@ -185,7 +186,7 @@ func (p *process) rest() bool {
 
 // Sample implements runner.Process.
 func (p *process) Sample() (cpu time.Duration, memory int64) {
-	if !p.sampleRest.Lasts(p.meter.CPU()) {
+	if !p.isOneOfMany || !p.sampleRest.Lasts(p.meter.CPU()) {
 		p.sample = p.child.Usage()
 	}
 	return p.sample.CPU, p.sample.Memory
