@@ -613,6 +613,9 @@ components:
         namespace: {type: string, description: "its namespace; none for a private task"}
         job: {type: string, description: "its job"}
         parent: {type: string, description: "task that submitted it; none if a client did"}
+        timer: {type: string, description: "name of a named timer"}
+        replies_to: {type: string, description: "for a reply: its request"}
+        reply: {type: string, description: "for a request: its reply"}
         imports: {type: array, items: {type: string}, description: "namespaces that it uses besides its own"}
         rerun_by: {type: string, description: "namespace that caused its newest rerun"}
         blocked: {type: boolean, description: "whether it waits in farm.Wait"}
@@ -665,6 +668,8 @@ components:
         deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
         within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
         keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+        method: {type: string, description: "method that it calls, such as Account.Deposit"}
+        deployment_version: {type: integer, format: int64, description: "version of the deployment in its current or last attempt"}
         checkpoint_bytes: {type: integer, format: int64, description: "size of its checkpoint, or of those of all its inputs; only in task show"}
         checkpoint_saved: {type: string, description: "time of its newest checkpoint; only in task show"}
         cpu_seconds: {type: number, description: "processor time of the attempt, after its end; none if it is not known"}
@@ -675,7 +680,7 @@ components:
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
         reused_from: {type: string, description: "task that has computed the result, if --reuse has taken it from there"}
         discarded: {type: string, description: "name of one created file, if farm has not kept them"}
-        notice: {type: string, description: "a remark of the worker, for example that the command has run without the sandbox"}
+        notice: {type: string, description: "a remark, for example that the command has run without the sandbox, or that a removal leaves timers"}
         input: {nullable: true, description: "input of its handler or command"}
         call: {type: string, description: "function that it calls"}
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
