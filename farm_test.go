@@ -60,7 +60,7 @@ func TestSameMembersAsInCells(t *testing.T) {
 		return list
 	}
 	cells := members(cell.FarmPackage(imports), "Wait", "InternalDecodePart", "InternalEncodePart")
-	programs := members(own, "SendWith", "RemoveNamespace", "ExactResult", "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
+	programs := members(own, "RemoveNamespace", "ExactResult", "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
 	if !slices.Equal(cells, programs) {
 		t.Errorf("cells have\n%q\nbut programs\n%q", cells, programs)
 	}
