@@ -151,12 +151,12 @@ func (m Mode) keepsBodies(p part, table *typeTable) bool {
 			return false
 		case !slices.EqualFunc(d.fields, to.fields, func(f fieldDesc, g field) bool { return f.name == g.name && is(f.typ, g.plan) }):
 			return false
-		case to.hasMessageFields() && !namesKeepMeaning(p.planner.plan(i, 0), to):
+		case to.hasMessageFields() && !namesKeepMeaning(p.planner.planOf(i), to):
 			return false
 		}
 	}
 	for i := len(table.plans); i < len(p.descs); i++ {
-		if !isKnown(p.planner.plan(i, 0)) {
+		if !isKnown(p.planner.planOf(i)) {
 			return false
 		}
 	}

@@ -183,6 +183,13 @@ func decodeBasic(data []byte, pl *plan, p unsafe.Pointer) {
 	copy(unsafe.Slice((*byte)(p), pl.size), unsafe.Slice((*byte)(tmp), pl.size))
 }
 
+// decodeFlat decodes n consecutive values without references to p.
+func (r *reader) decodeFlat(pl *plan, p unsafe.Pointer, n int, lim CodecLimits) {
+	d := decoder{reader: *r, lim: lim}
+	d.elements(pl, p, n, 0)
+	r.off = d.off
+}
+
 // decoder decodes one unit.
 type decoder struct {
 	reader
@@ -743,7 +750,7 @@ func (d *decoder) withName(pl, dyn *plan, v reflect.Value) reflect.Value {
 
 // box returns the content that the engine stores in an interface of type pl for value v.
 func (d *decoder) box(pl, dyn *plan, v reflect.Value) reflect.Value {
-	if _, inProgram := d.codec.Engine.(*programTypes); inProgram {
+	if _, inProgram := d.codec.Engine.(programEngine); inProgram {
 		return v
 	}
 	if d.codec.Engine == nil || dyn.typ == nil {

@@ -164,7 +164,7 @@ func (g *graph) units() ([]Unit, error) {
 func (g *graph) rootGroups() [][]*region {
 	groups := make([][]*region, len(g.roots))
 	for _, r := range g.roots {
-		first := g.groupOf(r.owner)
+		first := g.groups.first(r.owner)
 		groups[first] = append(groups[first], r)
 	}
 	return slices.DeleteFunc(groups, func(roots []*region) bool { return roots == nil })
@@ -729,6 +729,13 @@ func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
 		}
 	}
 	return nil
+}
+
+// encodeKey returns the bytes of the map key at p, which must have no references.
+func encodeKey(pl *plan, p unsafe.Pointer, lim CodecLimits) ([]byte, error) {
+	w := writer{lim: lim}
+	err := w.value(pl, p, 1)
+	return w.out, err
 }
 
 // withTypes returns an encoded key with the types that only it mentions before it.

@@ -55,55 +55,7 @@ func (m Mode) Encode(v reflect.Value) ([]byte, error) {
 
 // encode is Encode with a function in place of sentPlan.
 func (m Mode) encode(v reflect.Value, adapt func(*plan) *plan) ([]byte, error) {
-	if !v.IsValid() {
-		v = reflect.Zero(anyType)
-	}
-	root := reflect.New(v.Type())
-	root.Elem().Set(v)
-	pl := adapt(planOfReflect(v.Type()))
-	if data, ok := encodeFlat(pl, root.UnsafePointer()); ok {
-		return data, nil
-	}
-	g := newGraph(Codec{Limits: sentLimits, ClipSlices: true}, nil, nil)
-	g.allowUnfindable, g.adapt = m != Exact, adapt
-	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1, isRoot: true}}
-	g.names, g.groups = []string{""}, []int32{0}
-	if err := g.walk(); err != nil {
-		return nil, err
-	}
-	units, err := g.units()
-	if err != nil {
-		return nil, err
-	}
-	return units[0].Data, nil
-}
-
-// encodeFlat encodes a value without references, or a slice of such values, in a single buffer. It reports false for
-// other values and after an error.
-func encodeFlat(pl *plan, p unsafe.Pointer) ([]byte, bool) {
-	const framing = 64 // more than the bytes between the header and the elements
-	elem, s := pl, sliceLayout{data: p, len: 1}
-	if pl.kind == kSlice {
-		elem, s = pl.elem, *(*sliceLayout)(p)
-	}
-	if elem.refs || elem.size == 0 || s.len == 0 {
-		return nil, false
-	}
-	table := pl.singleTable()
-	size := min(s.len*int(elem.size), maxSentBytes)
-	w := writer{lim: sentLimits, out: make([]byte, 0, len(table.header)+framing+size+size/4)} // integers can grow by a quarter
-	w.out = append(w.out, table.header...)
-	w.uint(0) // types in interfaces
-	if pl.kind == kSlice {
-		w.uint(1)
-		w.out = appendObject(w.out, table, elem, formArray, s.len)
-		w.sliceExtent(tagWhole, sliceLayout{len: s.len, cap: s.len})
-		w.uint(1)
-	} else {
-		w.uint(0)
-	}
-	err := w.elements(elem, s.data, s.len, 0)
-	return w.out, err == nil && len(w.out) <= maxSentBytes
+	return encodeSingle(v, singleOptions{limits: sentLimits, adapt: adapt, allowUnfindable: m != Exact})
 }
 
 // sentPlan returns the plan with which the mode encodes a Go type.

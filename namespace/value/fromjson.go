@@ -78,8 +78,8 @@ func (opt ReadOptions) planOfSample(sample []byte, index int) (*plan, error) {
 	if err := opt.checkMethods(descs); err != nil {
 		return nil, err
 	}
-	m := descPlanner{r: &r, descs: descs, made: make([]*plan, len(descs))}
-	return m.plan(roots[index], 0), nil
+	m := newDescPlanner(&r, descs)
+	return m.planOf(roots[index]), nil
 }
 
 // checkMethods returns a *MethodError if one of the types has a method that reads its JSON.
@@ -275,6 +275,14 @@ type descPlanner struct {
 	descs []typeDesc
 	made  []*plan
 }
+
+// newDescPlanner returns a planner for the types that a reader has read.
+func newDescPlanner(r *reader, descs []typeDesc) descPlanner {
+	return descPlanner{r: r, descs: descs, made: make([]*plan, len(descs))}
+}
+
+// planOf returns the plan of the type with a number. It panics with a *CorruptError.
+func (m *descPlanner) planOf(number int) *plan { return m.plan(number, 0) }
 
 func (m *descPlanner) plan(i, depth int) *plan {
 	if m.made[i] == nil && depth <= maxTypeDepth {

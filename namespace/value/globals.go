@@ -84,13 +84,22 @@ func (t *programTypes) noteShared(name string, pointer reflect.Value) bool {
 	return true
 }
 
-// checkShared warns if the graph's current variable has a pointer that a package-level variable has too.
-func (t *programTypes) checkShared(g *graph, elem *plan, q unsafe.Pointer) {
+// checkPointer implements programEngine.
+func (t *programTypes) checkPointer(variable string, elem *plan, q unsafe.Pointer) (reason string) {
+	reason = t.globals.describe(elem, q)
+	if reason == "" {
+		t.checkShared(variable, elem, q)
+	}
+	return reason
+}
+
+// checkShared warns if a field has a pointer that a package-level variable has too.
+func (t *programTypes) checkShared(field string, elem *plan, q unsafe.Pointer) {
 	name := t.shared[q]
-	if name == "" || elem.kind == kOpaque || int(g.current.owner) >= len(g.names) {
+	if name == "" || elem.kind == kOpaque {
 		return
 	}
-	t.warn("the field " + g.names[g.current.owner] + " shares a *" + elem.rt.String() + " with the package-level variable " + name +
+	t.warn("the field " + field + " shares a *" + elem.rt.String() + " with the package-level variable " + name +
 		". Another process gets a copy, for which == and errors.Is are false: store a name, a code or your own copy")
 }
 

@@ -26,10 +26,11 @@ type graph struct {
 	memory          []located // all regions except maps; mergeRegions sets their addresses
 	maps            []*region
 	work            []walkItem
-	groups          []int32 // union-find structure of roots that share memory
+	groups          groups // of the roots that share memory
 	nodes           int
-	current         *region  // region that is being walked
-	known           *outline // if set, the walk stops at its objects, and a writer uses their numbers
+	current         *region     // region that is being walked
+	known           objectIndex // if set, the walk stops at its objects, and a writer uses their numbers
+	found           region      // result of knownRegion
 }
 
 // walkItem is a range of elements of a region that must still be walked. The range counts from
@@ -42,13 +43,12 @@ type walkItem struct {
 // newGraph returns a graph of the roots. extended marks the roots whose types may include
 // extendedTypes.
 func newGraph(c Codec, roots []Root, extended []bool) *graph {
-	g := &graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: c.Limits.withDefaults(), groups: make([]int32, len(roots))}
+	g := &graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: c.Limits.withDefaults(), groups: newGroups(len(roots))}
 	for i := range roots {
 		r := &region{addr: roots[i].Value.Addr().UnsafePointer(), plan: planOfStatic(roots[i].Type, roots[i].Value.Type(), extended[i]), count: 1,
 			isRoot: true, owner: int32(i), id: -1}
 		g.roots = append(g.roots, r)
 		g.names = append(g.names, roots[i].Name)
-		g.groups[i] = int32(i)
 	}
 	return g
 }
@@ -229,16 +229,15 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 	}
 	k := keyOf(q, pl.elem, 0)
 	if r := g.byKey.find(k); r != nil {
-		g.joinGroups(r.owner, g.current.owner)
+		g.groups.join(r.owner, g.current.owner)
 		return nil
 	}
-	if program, ok := g.engine.(*programTypes); ok {
-		if reason := program.globals.describe(pl.elem, q); reason != "" {
+	if program, ok := g.engine.(programEngine); ok {
+		if reason := program.checkPointer(g.names[g.current.owner], pl.elem, q); reason != "" {
 			return g.refuse("%s", reason)
 		}
-		program.checkShared(g, pl.elem, q)
 	}
-	if !g.known.contains(q, pl.elem.size) {
+	if !g.isKnown(q, pl.elem.size) {
 		g.addRegion(k, &region{addr: q, plan: pl.elem, count: 1})
 	}
 	return nil
@@ -253,7 +252,7 @@ func (g *graph) addRegion(k regionKey, r *region) {
 	} else {
 		g.memory = append(roomForOne(g.memory), located{region: r})
 	}
-	isCounted := g.known != nil // by a growthWalk
+	isCounted := g.known != nil // by partWriter.walk
 	if r.plan.refs || isCounted {
 		g.work = append(roomForOne(g.work), walkItem{r, 0, r.count})
 	}
@@ -267,7 +266,7 @@ func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 	if max := g.lim.MaxBytes; elem.minSize > 0 && n > max/elem.minSize {
 		return &LimitError{"MaxBytes", max, n * elem.minSize}
 	}
-	if g.known.contains(p, uintptr(n)*elem.size) {
+	if g.isKnown(p, uintptr(n)*elem.size) {
 		return nil
 	}
 	k := keyOf(p, elem, n)
@@ -276,7 +275,7 @@ func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 		g.addRegion(k, &region{addr: p, plan: elem, form: formArray, count: n})
 		return nil
 	}
-	g.joinGroups(r.owner, g.current.owner)
+	g.groups.join(r.owner, g.current.owner)
 	if n > r.count {
 		g.work = append(g.work, walkItem{r, r.count, n})
 		r.addr, r.count = p, n
@@ -287,10 +286,10 @@ func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 func (g *graph) addMap(m unsafe.Pointer, pl *plan) {
 	k := keyOfMap(m)
 	if r := g.byKey.find(k); r != nil {
-		g.joinGroups(r.owner, g.current.owner)
+		g.groups.join(r.owner, g.current.owner)
 		return
 	}
-	if !g.known.contains(m, 1) {
+	if !g.isKnown(m, 1) {
 		g.addRegion(k, &region{addr: m, plan: pl, form: formMap, count: 1})
 	}
 }
@@ -301,7 +300,7 @@ func (g *graph) mapAt(m unsafe.Pointer, pl *plan) *region {
 	if g.known == nil {
 		return found
 	}
-	if r := cmp.Or(found, g.known.regionAt(m)); r != nil && sameType(r.plan, pl) {
+	if r := cmp.Or(found, g.knownRegion(m)); r != nil && sameType(r.plan, pl) {
 		return r
 	}
 	return nil
@@ -499,23 +498,6 @@ func (g *graph) interfaceContent(pl *plan, p unsafe.Pointer) (content, error) {
 		h.plan, h.boxed = samplePlan(h.plan), false
 	}
 	return h, nil
-}
-
-// groupOf returns the representative of a root's group.
-func (g *graph) groupOf(i int32) int32 {
-	for g.groups[i] != i {
-		g.groups[i] = g.groups[g.groups[i]]
-		i = g.groups[i]
-	}
-	return i
-}
-
-// joinGroups joins the groups of two roots.
-func (g *graph) joinGroups(a, b int32) {
-	a, b = g.groupOf(a), g.groupOf(b)
-	if a != b {
-		g.groups[max(a, b)] = min(a, b)
-	}
 }
 
 // explain turns a refusal into an UnserializableError with the variable's name and the path.

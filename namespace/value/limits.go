@@ -1,6 +1,6 @@
 package value
 
-// Defaults of CodecLimits, ViewLimits and MarshalOptions.
+// Defaults of CodecLimits.
 const (
 	// DefaultMaxBytes limits one encoded unit, in bytes.
 	DefaultMaxBytes = 1 << 20
@@ -11,6 +11,10 @@ const (
 	// DefaultMaxNodes limits the number of references that one call visits, unless MaxBytes is greater. A reference
 	// takes at least a byte, so only memory that is visited repeatedly reaches this limit first.
 	DefaultMaxNodes = 8 << 20
+)
+
+// Defaults of ViewLimits and MarshalOptions.
+const (
 	// DefaultViewDepth limits the nesting of a JSON view, in levels.
 	DefaultViewDepth = 32
 	// DefaultViewBytes limits a JSON view, in bytes. A truncated view can exceed it by its

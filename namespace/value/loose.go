@@ -210,7 +210,7 @@ func (p part) survivesJSON() bool {
 		return p.lostInJSON(map[identity]bool{}, 0) == nil
 	}
 	pl := p.plan()
-	if pl.opaque == nil || !p.typeInfo(p.typ).special {
+	if pl.opaque == nil || !p.isSpecial(p.typ) {
 		return false
 	}
 	back := reflect.New(pl.rt)

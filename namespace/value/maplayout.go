@@ -72,8 +72,12 @@ func (pl *plan) layoutOfMap() *mapLayout {
 	if !readsMaps() {
 		return nil
 	}
-	pl.layoutOnce.Do(func() { pl.layout = findLayout(pl.rt) })
-	return pl.layout
+	layout, known := pl.layout.Load().(*mapLayout)
+	if !known {
+		layout = findLayout(pl.rt)
+		pl.layout.Store(layout)
+	}
+	return layout
 }
 
 // readsMaps reports whether the runtime's maps have the expected layout.

@@ -94,12 +94,12 @@ func (w *mapWatch) written(h *memoryHash, lim CodecLimits, limit int) (keys [][]
 		return nil, false
 	}
 	for _, e := range w.withoutMoved(before, now) {
-		out := writer{lim: lim}
-		if out.value(w.plan.key, unsafe.Pointer(unsafe.SliceData(w.keyOf(e))), 1) != nil {
+		key, err := encodeKey(w.plan.key, unsafe.Pointer(unsafe.SliceData(w.keyOf(e))), lim)
+		if err != nil {
 			return nil, false
 		}
 		runtime.KeepAlive(e.table) // its pins
-		keys = append(keys, out.out)
+		keys = append(keys, key)
 	}
 	slices.SortFunc(keys, bytes.Compare)
 	return keys, true

@@ -97,12 +97,11 @@ func (e *MethodError) Error() string {
 	return fmt.Sprintf("type %s defines its own JSON with the method %s, which only a cell can call", e.Type, e.Method)
 }
 
-const (
-	// maxMarshalDepth limits the nesting of JSON, in levels. encoding/json reads no more.
-	maxMarshalDepth = 10_000
-	// cycleCheckDepth is the nesting, in levels, from which a value is checked for cycles.
-	cycleCheckDepth = 200
-)
+// maxMarshalDepth limits the nesting of JSON, in levels. encoding/json reads no more.
+const maxMarshalDepth = 10_000
+
+// cycleCheckDepth is the nesting, in levels, from which a value is checked for cycles.
+const cycleCheckDepth = 200
 
 // errMaybeCycle is the panic value and error for a value that is nested deeply enough to contain
 // itself.
@@ -298,11 +297,12 @@ func (w *jsonWriter) basic(d *typeDesc) {
 }
 
 // float reads a float of kind k.
-func (w *jsonWriter) float(k kind) float64 {
+// float reads a number of the kind kFloat32 or kFloat64.
+func (r *reader) float(k kind) float64 {
 	if k == kFloat32 {
-		return float64(math.Float32frombits(binary.LittleEndian.Uint32(w.bytes(4))))
+		return float64(math.Float32frombits(binary.LittleEndian.Uint32(r.bytes(4))))
 	}
-	return math.Float64frombits(binary.LittleEndian.Uint64(w.bytes(8)))
+	return math.Float64frombits(binary.LittleEndian.Uint64(r.bytes(8)))
 }
 
 func (w *jsonWriter) number(f float64, bits int) {

@@ -12,15 +12,12 @@ import (
 // outline relates the bytes of a unit to the memory that they describe. Package changes explains outlines.
 type outline struct {
 	Unit
-	objects  []object   // by number, beginning with the roots
-	index    []indexed  // by address
-	types    *typeTable // of the types in interfaces; its base has the static types
-	extended bool       // the types may include extendedTypes
-	frozen   bool       // some map has objects in its keys, whose order depends on the rest of the unit
+	placement
+	index  []indexed // of the objects, by address
+	frozen bool      // some map has objects in its keys, whose order depends on the rest of the unit
 
 	front    stretch // the types in interfaces, and the number of objects
 	sections []*section
-	found    region // result of regionAt
 }
 
 // indexed is the place of an object in memory. The place of a map is the first byte of its header.
@@ -85,13 +82,14 @@ func (r *region) object() object {
 }
 
 // newOutline returns the outline of a unit whose objects are in memory, or nil if the unit is small or unfit.
-func newOutline(u Unit, engine Engine, objects []object, types *typeTable, extended bool) *outline {
+func newOutline(u Unit, engine Engine, placed placement) *outline {
+	objects, types := placed.objects, placed.types
 	isInterface := func(pl *plan) bool { return pl.kind == kInterface }
 	_, onYaegi := engine.(*Boxer) // it changes the values in its interfaces
 	if len(u.Data) < changes.BlockBytes || (onYaegi && slices.ContainsFunc(types.base.plans, isInterface)) {
 		return nil
 	}
-	o := &outline{Unit: u, objects: objects, types: types, extended: extended}
+	o := &outline{Unit: u, placement: placed}
 	o.addToIndex(0)
 	r := reader{data: u.Data, off: 1}
 	r.uint()
@@ -212,24 +210,13 @@ func (o *outline) overlapping(p unsafe.Pointer, size uintptr) int {
 	return int(last.number)
 }
 
-// contains reports whether one object has all of the given memory. The outline can be nil.
-func (o *outline) contains(p unsafe.Pointer, size uintptr) bool {
-	if o == nil {
-		return false
+// objectAt implements objectIndex.
+func (o *outline) objectAt(p unsafe.Pointer) (x *object, number int) {
+	number = o.overlapping(p, 1)
+	if number < 0 {
+		return nil, 0
 	}
-	i := o.overlapping(p, 1)
-	return i >= 0 && uintptr(p)+size <= uintptr(o.objects[i].addr)+o.objects[i].size()
-}
-
-// regionAt returns the object that contains p, or nil. The next call overwrites the result.
-func (o *outline) regionAt(p unsafe.Pointer) *region {
-	i := o.overlapping(p, 1)
-	if i < 0 {
-		return nil
-	}
-	x := &o.objects[i]
-	o.found = region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, id: int32(i)}
-	return &o.found
+	return &o.objects[number], number
 }
 
 // overlaps reports whether the outline has a part of one of the objects.
@@ -249,34 +236,14 @@ func (g *graph) objects() []object {
 	return list
 }
 
-// outline returns the outline of the unit that the writer has encoded, or nil.
-func (w *writer) outline(u Unit) *outline {
-	objects, extended := make([]object, len(w.objs)), true
-	for i, r := range w.objs {
-		objects[i] = r.object()
-		if r.isRoot {
-			extended = extended && w.g.extended[r.owner]
-		}
-	}
-	return newOutline(u, w.g.engine, objects, w.dynamic, extended)
-}
-
-// outline returns the outline of the unit that the decoder has read, or nil. Values of changed types get none,
-// because their bytes must be replaced.
-func (d *decoder) outline(roots []Root) *outline {
-	if d.retyped || len(d.data) < changes.BlockBytes {
-		return nil
-	}
-	u := Unit{Data: d.data}
+// decodedOutline returns the outline of a unit that has just been decoded, or nil.
+func decodedOutline(data []byte, roots []Root, engine Engine, placed placement) *outline {
+	u := Unit{Data: data}
 	for _, r := range roots {
 		u.Names = append(u.Names, r.Name)
 	}
-	types := newTable(d.static)
-	for _, pl := range d.plans[types.first:] {
-		types.add(pl)
-	}
-	o := newOutline(u, d.codec.Engine, d.objs, types, d.extended)
-	if program, ok := d.codec.Engine.(*programTypes); ok && o != nil && !program.declareHeld(o.heldTypes()) {
+	o := newOutline(u, engine, placed)
+	if program, ok := engine.(programEngine); ok && o != nil && !program.declareHeld(o.heldTypes()) {
 		return nil
 	}
 	return o

@@ -43,13 +43,11 @@ type part struct {
 // openRoot checks a unit, and returns one of its roots.
 func openRoot(data []byte, index int, opt MarshalOptions) part {
 	u := &openUnit{mode: Loose}
-	u.data, u.opt = data, opt.withDefaults()
-	u.roots = len(u.indexObjects())
+	u.roots = u.load(data, opt)
 	if index < 0 || index >= u.roots {
 		u.fail("root %d of %d", index, u.roots)
 	}
-	u.types = make([]*jsonTypeInfo, len(u.descs))
-	u.planner = descPlanner{r: &u.reader, descs: u.descs, made: make([]*plan, len(u.descs))}
+	u.planner = newDescPlanner(&u.reader, u.descs)
 	return u.part(u.objs[index].typ, u.objs[index].offset)
 }
 
@@ -79,7 +77,7 @@ func (u *openUnit) part(typ, at int) part { return part{u, typ, at} }
 func (p part) exists() bool    { return p.openUnit != nil }
 func (p part) desc() *typeDesc { return &p.descs[p.typ] }
 func (p part) kind() kind      { return p.desc().kind }
-func (p part) plan() *plan     { return p.planner.plan(p.typ, 0) }
+func (p part) plan() *plan     { return p.planner.planOf(p.typ) }
 func (p part) isNil() bool     { return acceptsNull(p.kind()) && p.read().byte() == tagNil }
 func (p part) isZero() bool    { return p.read().readsZero(p.typ, false) }
 func (p part) isList() bool    { return p.kind() == kSlice || p.kind() == kArray }
@@ -102,14 +100,7 @@ func (p part) end(n int) int {
 }
 
 // json returns the JSON of the part, which is valid until the next call for the unit.
-func (p part) json() []byte {
-	p.out, p.open = p.out[:0], nil
-	if p.kind() > kString {
-		p.open = map[valueKey]int{}
-	}
-	p.read().value(p.typ, true)
-	return p.out
-}
+func (p part) json() []byte { return p.read().valueJSON(p.typ) }
 
 // jsonFor is json for a reader of a type, which can be nil. An integer without a declaration can be stored as a float,
 // whose usual JSON lacks digits. So a big.Int gets all digits, and so do the integers in a struct with UnmarshalJSON.

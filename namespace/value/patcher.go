@@ -114,47 +114,43 @@ func (p *patcher) findStaleEntries(s *section) {
 			return bytes.Compare(key, next[:min(len(next), len(key))]) < 0
 		})
 		s.pieces[i].stale = true
-		p.copyEntry(m, s.pieces[i], &decoder{reader: reader{data: key}})
+		p.copyEntry(m, s.pieces[i], &reader{data: key})
 	}
 }
 
 // copyEntry reads a key of a large map, and copies its present entry, if it has one, to the span of a piece.
-func (p *patcher) copyEntry(m *object, to *piece, d *decoder) {
+func (p *patcher) copyEntry(m *object, to *piece, r *reader) {
 	if to.span.addr == nil {
 		to.span = object{addr: reflect.MakeMap(m.plan.rt).UnsafePointer(), plan: m.plan, form: formMap}
 	}
-	d.lim = p.codec.Limits
 	key := reflect.New(m.plan.key.rt).Elem()
-	d.value(m.plan.key, key.Addr().UnsafePointer(), 1)
+	r.decodeFlat(m.plan.key, key.Addr().UnsafePointer(), 1, p.codec.Limits)
 	mapValue(m.plan, to.span.addr).SetMapIndex(key, mapValue(m.plan, m.addr).MapIndex(key))
 }
 
 // copyEntries calls copyEntry for the keys that a piece has had.
 func (p *patcher) copyEntries(m *object, x *piece) {
-	d := decoder{reader: reader{data: p.bytesOf(&x.stretch)}}
-	s := scanner{outline: p.outline}
-	for d.remaining() > 0 {
-		p.copyEntry(m, x, &d)
-		s.reader = d.reader
+	s := scanner{reader: reader{data: p.bytesOf(&x.stretch)}, outline: p.outline}
+	for s.remaining() > 0 {
+		p.copyEntry(m, x, &s.reader)
 		s.value(m.plan.elem)
-		d.reader = s.reader
 	}
 }
 
 // rewriteStale encodes all that is stale or volatile, and appends the new objects that it refers to.
 func (p *patcher) rewriteStale() error {
-	g := &graph{
-		engine: p.codec.Engine, host: p.codec.Host, lim: p.codec.Limits, extended: []bool{p.extended}, names: p.Names,
-		groups: []int32{0}, known: p.outline,
-	}
-	// A writer relies on a walk that has refused all values that cannot be stored.
-	if err := p.walkStale(g); err != nil {
+	w := newPartWriter(p.codec, p.Names, p.placement, p.outline)
+	if err := p.walkStale(w); err != nil {
 		return err
 	}
-	if err := p.expectObjects(g.objects()); err != nil {
+	added, err := w.endWalk()
+	if err != nil {
 		return err
 	}
-	w := &writer{g: g, lim: g.lim, dynamic: p.types, firstNumber: len(p.objects)}
+	if err := p.expectObjects(added); err != nil {
+		return err
+	}
+	firstNew := len(p.objects)
 	sections := make([]*section, 0, len(p.sections))
 	for _, s := range p.sections {
 		now, err := []*section{s}, error(nil)
@@ -169,18 +165,18 @@ func (p *patcher) rewriteStale() error {
 		sections = append(sections, now...)
 	}
 	p.sections = sections
-	p.addToIndex(w.firstNumber)
-	p.Decls = slices.Sorted(slices.Values(w.decls)) // all functions are in volatile pieces
+	p.addToIndex(firstNew)
+	p.Decls = w.decls() // all functions are in volatile pieces
 	return nil
 }
 
 // walkStale walks the memory that must be encoded, and the new objects that it leads to.
-func (p *patcher) walkStale(g *graph) error {
-	walk := growthWalk{graph: g}
+func (p *patcher) walkStale(w *partWriter) error {
+	grown := growth{known: p.objects}
 	for _, s := range p.sections {
 		s.stale = s.stale || (!s.large && s.pieces[0].volatile)
 		for i := s.first; s.stale && i < s.end; i++ {
-			if err := walk.from(&p.objects[i], 0); err != nil {
+			if err := w.walk(&p.objects[i], 0, grown.admit); err != nil {
 				return err
 			}
 		}
@@ -191,12 +187,12 @@ func (p *patcher) walkStale(g *graph) error {
 			if s.watch != nil {
 				p.copyEntries(&p.objects[s.first], x)
 			}
-			if err := walk.from(&x.span, p.objects[s.first].plan.depth); err != nil {
+			if err := w.walk(&x.span, p.objects[s.first].plan.depth, grown.admit); err != nil {
 				return err
 			}
 		}
 	}
-	return g.mergeRegions()
+	return nil
 }
 
 // expectObjects prepares the last section for the new objects that a walk has found.
@@ -219,29 +215,26 @@ func (p *patcher) expectObjects(added []object) error {
 
 // write encodes an object or a part of it, and appends the new objects that it mentions to the last section. So their
 // numbers do not depend on addresses, and the same steps give the same bytes.
-func (p *patcher) write(w *writer, r *region) error {
-	w.g.current = r
-	if err := w.objectBody(r); err != nil {
+func (p *patcher) write(w *partWriter, x *object) error {
+	if err := w.write(x); err != nil {
 		return err
 	}
-	for _, mentioned := range w.objs[len(p.objects)-w.firstNumber:] {
-		p.objects = append(p.objects, mentioned.object())
-	}
+	p.objects = w.appendMentioned(p.objects)
 	p.sections[len(p.sections)-1].end = len(p.objects)
 	return nil
 }
 
 // rewriteSection encodes all objects of a section, and returns the sections that replace it.
-func (p *patcher) rewriteSection(w *writer, s *section) ([]*section, error) {
+func (p *patcher) rewriteSection(w *partWriter, s *section) ([]*section, error) {
 	p.beginOutput(w, s.pieces)
 	for i := s.first; i < s.end; i++ {
-		x, from := p.objects[i].region(), len(w.out)
-		if err := p.write(w, x); err != nil {
+		x, from := p.objects[i], len(w.bytes())
+		if err := p.write(w, &x); err != nil {
 			return nil, err
 		}
 		p.objects[i].count = x.count
 		if x.form == formMap && (x.plan.layoutOfMap() == nil || !isPlainKey(x.plan.key)) {
-			p.wholeMaps += len(w.out) - from
+			p.wholeMaps += len(w.bytes()) - from
 		}
 	}
 	now := p.scan(w, s).objectSections(s.first, s.end)
@@ -255,7 +248,7 @@ func (p *patcher) rewriteSection(w *writer, s *section) ([]*section, error) {
 }
 
 // rewritePieces encodes the stale and volatile pieces of a large object.
-func (p *patcher) rewritePieces(w *writer, s *section) error {
+func (p *patcher) rewritePieces(w *partWriter, s *section) error {
 	pieces := make([]*piece, 0, len(s.pieces)+1)
 	for _, x := range s.pieces {
 		if !x.needsEncoding() {
@@ -264,8 +257,8 @@ func (p *patcher) rewritePieces(w *writer, s *section) error {
 		}
 		old := []*piece{x}
 		p.beginOutput(w, old)
-		span := x.span.region()
-		if err := p.write(w, span); err != nil {
+		span := x.span
+		if err := p.write(w, &span); err != nil {
 			return err
 		}
 		from, scan := len(pieces), p.scan(w, s)
@@ -286,25 +279,25 @@ func (p *patcher) rewritePieces(w *writer, s *section) error {
 	}
 	m := &p.objects[s.first]
 	m.count, s.head.rewritten = mapValue(m.plan, m.addr).Len(), true
-	if m.count > w.g.maxEntries(m.plan) {
+	if m.count > w.maxEntries(m.plan) {
 		return errNoPatch
 	}
 	return nil
 }
 
 // beginOutput gives the writer a new buffer, with room for a little more than the bytes of some pieces.
-func (p *patcher) beginOutput(w *writer, old []*piece) {
+func (p *patcher) beginOutput(w *partWriter, old []*piece) {
 	const spare = 64
 	size := spare
 	for _, x := range old {
 		size += len(p.bytesOf(&x.stretch))
 	}
-	w.out = make([]byte, 0, size)
+	w.reset(size)
 }
 
 // scan returns a scanner for the output of a writer, which belongs to a section.
-func (p *patcher) scan(w *writer, s *section) *scanner {
-	return &scanner{reader: reader{data: w.out}, outline: p.outline, hash: &p.hash, fresh: true, holder: s.first}
+func (p *patcher) scan(w *partWriter, s *section) *scanner {
+	return &scanner{reader: reader{data: w.bytes()}, outline: p.outline, hash: &p.hash, fresh: true, holder: s.first}
 }
 
 // replace gives the places of old pieces to their successors, and notes whether these have lost an edge.

@@ -82,10 +82,9 @@ type plan struct {
 	tableOnce sync.Once
 	table     *typeTable
 
-	layoutOnce sync.Once
-	layout     *mapLayout // result of layoutOfMap
-
-	sentExactly, sentLoosely atomic.Pointer[plan] // results of Mode.sentPlan
+	// Other packages cache here what they derive from the plan, so that it is freed with the plan.
+	layout                   atomic.Value         // of a map's memory, for package track
+	sentExactly, sentLoosely atomic.Pointer[plan] // for the modes of package gotypes
 
 	unfindableOnce sync.Once
 	unfindableID   string // result of unfindable

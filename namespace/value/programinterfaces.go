@@ -58,7 +58,7 @@ func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 	if path, reason := findUnstorable(p, map[*plan]bool{}); reason != "" {
 		return nil, errors.New("an interface with a " + rt.String() + ", and " + base.Name() + path + " is " + reason)
 	}
-	if !isOwn && !t.restores(p) {
+	if !isOwn && !restoresType(t.atStart.clone(), p) {
 		return nil, errors.New("an interface with a value of type " + rt.String() + ", which farm cannot restore, because the type has no unique name")
 	}
 	return p, nil
@@ -68,17 +68,6 @@ func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 func isPlainContent(p *plan) bool {
 	isFuncOrChan := p.name == "" && (p.kind == kFunc || p.kind == kChan)
 	return isFuncOrChan || p.unfindable() == ""
-}
-
-// restores reports whether a new process would get a type back from its description.
-func (t *programTypes) restores(p *plan) bool {
-	table := newTable(nil)
-	table.add(p)
-	description := writer{}
-	description.uint(uint64(len(table.plans)))
-	d := decoder{reader: reader{data: append(description.out, table.data...)}, codec: Codec{Engine: t.atStart.clone()}}
-	err := caught(func() { d.dynamicTypes(newTable(nil)) })
-	return err == nil && d.plans[0].rt == p.rt
 }
 
 // clone returns a copy that can find and plan further types.

@@ -39,6 +39,8 @@ type programTypes struct {
 	warnings map[string]bool                  // true until they are taken
 }
 
+var _ programEngine = (*programTypes)(nil)
+
 func newProgramTypes(importable, reserved []string) *programTypes {
 	t := &programTypes{
 		importable: importable, reserved: reserved, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{},

@@ -16,46 +16,24 @@ const (
 	objectBytes    = 64
 )
 
-// growthWalk walks changed memory, and stops at the objects that the outline of its graph has.
-type growthWalk struct {
-	*graph
+// growth counts the new objects of a unit.
+type growth struct {
+	known        []object
 	added, limit int // bytes; the limit is 0 until it is needed
 }
 
-// from walks an object or a part of it, and the new objects that it leads to. depth is at least the nesting of the part.
-func (w *growthWalk) from(x *object, depth int) (err error) {
-	if x.form != formMap && !x.plan.refs {
-		return nil
-	}
-	w.current = x.region()
-	if x.form == formMap {
-		err = w.walkMap(w.current)
-	} else {
-		err = w.walkValue(&plan{kind: kArray, elem: x.plan, len: x.count, refs: true}, x.addr, depth)
-	}
-	for err == nil && !w.current.keyRefs && len(w.work) > 0 {
-		next := w.work[len(w.work)-1]
-		w.work = w.work[:len(w.work)-1]
-		if !w.admits(next.region.object()) {
-			return errMostlyNew
-		}
-		err = w.walkRegion(next)
-	}
-	if w.current.keyRefs {
-		return errNoPatch
-	}
-	return err
-}
-
-// admits counts a new object, and reports whether the new objects are still few.
-func (w *growthWalk) admits(x object) bool {
-	w.added += x.weight()
-	if w.added > minGrowthBytes && w.limit == 0 {
-		for i := range w.known.objects {
-			w.limit += w.known.objects[i].weight() / growthShare
+// admit counts a new object. It returns errMostlyNew unless the new objects are still few.
+func (g *growth) admit(x object) error {
+	g.added += x.weight()
+	if g.added > minGrowthBytes && g.limit == 0 {
+		for i := range g.known {
+			g.limit += g.known[i].weight() / growthShare
 		}
 	}
-	return w.added <= max(w.limit, minGrowthBytes)
+	if g.added > max(g.limit, minGrowthBytes) {
+		return errMostlyNew
+	}
+	return nil
 }
 
 // weight estimates the cost of encoding an object, in bytes of memory.
@@ -200,15 +178,12 @@ func (o *outline) isConnected() bool {
 	if len(o.Names) == 1 {
 		return true
 	}
-	g := graph{groups: make([]int32, len(o.objects))}
-	for i := range g.groups {
-		g.groups[i] = int32(i)
-	}
+	g := newGroups(len(o.objects))
 	for e := range o.edges {
-		g.joinGroups(e.from, e.to)
+		g.join(e.from, e.to)
 	}
 	for root := range o.Names {
-		if g.groupOf(int32(root)) != 0 {
+		if g.first(int32(root)) != 0 {
 			return false
 		}
 	}

@@ -140,7 +140,7 @@ func (g *graph) mergeRegions() error {
 		if r.isRoot || (r.end() > l.end() && !extendArray(l.region, r.region)) {
 			return g.refuse("in the same memory as another variable or value of type %s", l.plan.id)
 		}
-		g.joinGroups(l.owner, r.owner)
+		g.groups.join(l.owner, r.owner)
 	}
 	g.memory = out
 	return nil
@@ -199,7 +199,7 @@ func sameType(a, b *plan) bool { return a == b || (a.id == b.id || a.rt == b.rt)
 // regionAt returns the outermost region that contains the value at p, or nil. elem and n are as for keyOf.
 func (g *graph) regionAt(p unsafe.Pointer, elem *plan, n int) *region {
 	if g.known != nil {
-		if r := g.known.regionAt(p); r != nil {
+		if r := g.knownRegion(p); r != nil {
 			return r
 		}
 	}

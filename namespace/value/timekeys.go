@@ -53,7 +53,7 @@ func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (tw
 
 // checkKeyZone warns a program of a key that it will not find again in another process.
 func (w *writer) checkKeyZone(m *plan, t time.Time) {
-	program, inProgram := w.g.engine.(*programTypes)
+	program, inProgram := w.g.engine.(programEngine)
 	if !inProgram || twinNumber(t) > 0 {
 		return
 	}

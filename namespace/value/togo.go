@@ -106,8 +106,7 @@ func (g *goSetter) root(data []byte, index int, to reflect.Value, opt MarshalOpt
 	defer recoverError(&err)
 	p := openRoot(data, index, opt)
 	if p.desc().name == "error" && to.Type() != errorType {
-		p.read().errorText(p.typ)
-		return json.Unmarshal(p.out, to.Addr().Interface())
+		return json.Unmarshal(p.read().errorJSON(p.typ), to.Addr().Interface())
 	}
 	g.shared, g.filled = map[identity]reflect.Value{}, map[visit]bool{}
 	g.open = map[identity]bool{}
@@ -203,7 +202,7 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 	if g.private {
 		g.detach(t, to)
 	}
-	special := x.typeInfo(x.typ).special
+	special := x.isSpecial(x.typ)
 	switch {
 	case x.kind() == kOpaque && x.copiesTo(t.plan), x.kind() <= kString && t.whole && !special && x.copiesTo(t.plan):
 		decodeRun(x, 1, t.plan, to)
@@ -233,8 +232,7 @@ func (p part) inheritsStdMethod() bool {
 
 // decodeRun decodes n consecutive values, for which copiesTo is true, into the memory that begins with first.
 func decodeRun(p part, n int, pl *plan, first reflect.Value) {
-	d := decoder{reader: reader{data: p.data, off: p.at}, lim: sentLimits}
-	d.elements(pl, first.Addr().UnsafePointer(), n, 0)
+	p.read().decodeFlat(pl, first.Addr().UnsafePointer(), n, sentLimits)
 }
 
 // setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes, and describes a mismatch.
@@ -349,7 +347,7 @@ func (g *goSetter) setInterface(p part, to reflect.Value) error {
 		return nil
 	case t == numberPlan && isIntegerKind(p.kind()):
 		t = planOfReflect(basicTypes[p.kind()])
-	case t != numberPlan && (t.rt == nil || t.kind == kOpaque || p.typeInfo(p.typ).special):
+	case t != numberPlan && (t.rt == nil || t.kind == kOpaque || p.isSpecial(p.typ)):
 		return setByText(p, to)
 	}
 	v := reflect.New(t.rt).Elem()
@@ -396,7 +394,7 @@ func (g *goSetter) setList(p part, t *plan, to reflect.Value) error {
 
 // hasSpecial reports whether a method writes the JSON of a part without references, or of something in it.
 func (p part) hasSpecial() bool {
-	if p.typeInfo(p.typ).special || (p.kind() == kArray && p.part(p.desc().elem, 0).hasSpecial()) {
+	if p.isSpecial(p.typ) || (p.kind() == kArray && p.part(p.desc().elem, 0).hasSpecial()) {
 		return true
 	}
 	return slices.ContainsFunc(p.desc().fields, func(f fieldDesc) bool { return p.part(f.typ, 0).hasSpecial() })

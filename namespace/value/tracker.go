@@ -42,9 +42,9 @@ func (t *Tracker) Decode(c Codec, data []byte, roots []Root) error {
 	for _, r := range roots {
 		t.Forget(r.Name)
 	}
-	d, err := c.decode(data, roots)
-	if d != nil && err == nil {
-		t.keep(d.outline(roots))
+	placed, err := decodeAndPlace(c, data, roots)
+	if placed != nil {
+		t.keep(decodedOutline(data, roots, c.Engine, *placed))
 	}
 	return err
 }
@@ -239,7 +239,10 @@ func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped cau
 				keepApart(g.objects(), nil)
 			}
 			if len(list) == outlined && len(others) > 0 {
-				fresh, err = g.revisions()
+				fresh = nil // of an earlier attempt
+				err = g.eachUnit(func(u Unit, placed placement) {
+					fresh = append(fresh, revision{Unit: u, outline: newOutline(u, c.Engine, placed)})
+				})
 			}
 			return err
 		})
@@ -249,29 +252,13 @@ func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped cau
 	}
 }
 
-// revisions is like units, but adds the outlines.
-func (g *graph) revisions() (list []revision, err error) {
-	sizes := g.leastBytes()
-	for _, roots := range g.rootGroups() {
-		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		w.out = slices.Grow(w.out, min(sizes[g.groupOf(roots[0].owner)], g.lim.MaxBytes)) // growing step by step would leave much garbage
-		u, err := w.namedUnit(roots)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, revision{Unit: u, outline: w.outline(u)})
-		putBuffer(w.out)
-	}
-	return list, nil
-}
-
-// leastBytes estimates the encoded size of each group of roots, indexed by groupOf. The estimate suffices for
+// leastBytes estimates the encoded size of each group of roots, indexed by its first root. The estimate suffices for
 // floats and bytes, and is too low for most other values.
 func (g *graph) leastBytes() []int {
 	const typeBytes, entryBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
 	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))
 	for _, r := range g.memory {
-		sizes[g.groupOf(r.owner)] += r.count*r.plan.minSize + entryBytes
+		sizes[g.groups.first(r.owner)] += r.count*r.plan.minSize + entryBytes
 	}
 	return sizes
 }

@@ -100,7 +100,7 @@ func (m *typeMaker) named(i int, desc *typeDesc) *plan {
 	if desc.pkg == "" && desc.name == "error" {
 		return planOfReflect(errorType)
 	}
-	_, inProgram := m.d.codec.Engine.(*programTypes)
+	_, inProgram := m.d.codec.Engine.(programEngine)
 	if m.d.codec.Engine != nil && !inProgram && desc.pkg == celljson.Path && desc.name == "RawMessage" {
 		return planOfReflect(reflect.TypeFor[celljson.RawMessage]())
 	}
@@ -359,4 +359,15 @@ func (pl *plan) findUnfindable() string {
 		return shortID(pl)
 	}
 	return ""
+}
+
+// restoresType reports whether Decode gets a type back from its description with the given engine.
+func restoresType(engine Engine, p *plan) bool {
+	table := newTable(nil)
+	table.add(p)
+	description := writer{}
+	description.uint(uint64(len(table.plans)))
+	d := decoder{reader: reader{data: append(description.out, table.data...)}, codec: Codec{Engine: engine}}
+	err := caught(func() { d.dynamicTypes(newTable(nil)) })
+	return err == nil && d.plans[0].rt == p.rt
 }

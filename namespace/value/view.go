@@ -115,9 +115,9 @@ func (v *view) show(t int, path string, depth int) {
 	case kUint, kUint16, kUint32, kUint64, kUintptr:
 		v.put(strconv.FormatUint(v.uint(), 10))
 	case kFloat32:
-		v.float(float64(math.Float32frombits(binary.LittleEndian.Uint32(v.bytes(4)))), 32)
+		v.number(float64(math.Float32frombits(binary.LittleEndian.Uint32(v.bytes(4)))), 32)
 	case kFloat64:
-		v.float(math.Float64frombits(binary.LittleEndian.Uint64(v.bytes(8))), 64)
+		v.number(math.Float64frombits(binary.LittleEndian.Uint64(v.bytes(8))), 64)
 	case kComplex64:
 		re, im := v.bytes(4), v.bytes(4)
 		c := complex(math.Float32frombits(binary.LittleEndian.Uint32(re)), math.Float32frombits(binary.LittleEndian.Uint32(im)))
@@ -157,7 +157,7 @@ func (v *view) showComposite(d *typeDesc, path string, depth int) {
 }
 
 // float writes a number as encoding/json does, and NaN and infinities as strings.
-func (v *view) float(f float64, bits int) {
+func (v *view) number(f float64, bits int) {
 	switch {
 	case math.IsNaN(f):
 		v.put(`"NaN"`)
