@@ -55,7 +55,7 @@ CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 # The standard library and the vm keep it, because tests spend their time there.
 QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # Packages whose results depend on the Go version.
-VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
+VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value/... ./namespace/live ./worker ./tasks \
   ./internal/run/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/base/text/unicode15 ./internal/base/text/directjson ./internal/base/text/plainjson
 
 # The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.

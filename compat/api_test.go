@@ -86,9 +86,29 @@ func loadAPI(t *testing.T, dir string) map[string]*types.Package {
 				t.Fatalf("%s: %v", p.PkgPath, err)
 			}
 		}
+		adoptAliased(p.Types)
 		api[p.PkgPath] = p.Types
 	}
 	return api
+}
+
+// adoptAliased makes a package the owner of the types that it exports from its own internal packages through aliases.
+// Callers cannot see the difference. But apidiff compares only the name of another package's type, so it would report
+// each move, and miss each change of the fields and methods.
+func adoptAliased(p *types.Package) {
+	for _, name := range p.Scope().Names() {
+		alias, isType := p.Scope().Lookup(name).(*types.TypeName)
+		if !isType || !alias.Exported() {
+			continue
+		}
+		named, isNamed := types.Unalias(alias.Type()).(*types.Named)
+		if !isNamed || named.Obj().Pkg() == nil {
+			continue
+		}
+		if declared := named.Obj(); strings.HasPrefix(declared.Pkg().Path(), p.Path()+"/internal/") {
+			*declared = *types.NewTypeName(declared.Pos(), p, name, named)
+		}
+	}
 }
 
 // parseDeclarations parses a file without the bodies of its functions.

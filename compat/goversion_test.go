@@ -118,7 +118,7 @@ func TestMixedGoVersions(t *testing.T) {
 // TestUnknownGoVersion runs a build in which a standard type differs from the stored one, as it can
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
-	const codec = "farm/namespace/value"
+	const codec = "farm/namespace/value/internal/codec"
 	binary := buildVariant(t, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 )
 
 // A child sends a patch in place of a large item that it has changed in part. The worker applies the patch to its
-// list of chunks, and hashes only the chunks that differ. Package changes explains where patches come from.
+// list of chunks, and hashes only the chunks that differ. Package track explains where patches come from.
 
 // itemPatch is the change of a large item.
 type itemPatch struct {

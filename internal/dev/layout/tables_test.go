@@ -96,6 +96,9 @@ var places = []place{
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/base/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/base/sys/gcpace"}},
+	{pkg: "namespace/value/internal/codec", uses: valuePart(), tests: valuePart("valuetest", "valuejson", "gotypes")},
+	{pkg: "namespace/value/internal/gotypes", uses: valuePart("codec", "track", "valuejson"), tests: valuePart("valuetest")},
+	{pkg: "namespace/value/internal/...", uses: valuePart("codec"), tests: valuePart("valuetest", "gotypes")},
 	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild", "internal/leaderstream/uplink"}},
@@ -133,6 +136,16 @@ func nodePart(parts ...string) []string {
 	return uses
 }
 
+// valuePart returns what a part of package value can import: the named other parts, and the packages that all parts share.
+func valuePart(parts ...string) []string {
+	uses := []string{"namespace/internal/os", "internal/base/sys/headroom", "internal/base/text/...", "internal/base/userpackage",
+		"internal/program/schema", "internal/wire/changes"}
+	for _, name := range parts {
+		uses = append(uses, "namespace/value/internal/"+name)
+	}
+	return uses
+}
+
 // workerPart returns what every part of a worker can import, and further patterns.
 func workerPart(more ...string) []string {
 	return append(shared(more...), "internal/run/agent/...", "internal/leaderstream", "internal/run/sandbox/...")
@@ -148,7 +161,7 @@ var outside = map[string][]string{
 	"github.com/hashicorp/go-msgpack":     {"replica/consensus"},
 	"github.com/hashicorp/yamux":          {"internal/front/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
-	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value"},
+	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value/internal/codec"},
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "examples/kmeans/model", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},

@@ -8,7 +8,7 @@ import (
 	"farm/internal/program/schema"
 )
 
-// This file pairs the fields of two structs by the rules of placesIn in package value.
+// This file pairs the fields of two structs by the rules of placesIn in package gotypes.
 
 // route leads from a struct through its embedded structs to a field.
 type route []schema.Field

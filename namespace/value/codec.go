@@ -1,0 +1,96 @@
+package value
+
+import (
+	"go/types"
+	"reflect"
+
+	"farm/namespace/value/internal/codec"
+)
+
+// Variables and their bytes.
+type (
+	// Codec encodes and decodes with limits and an engine.
+	Codec = codec.Codec
+	// CodecLimits restricts the values that Encode writes and Decode accepts.
+	CodecLimits = codec.Limits
+	// Root is one variable of a namespace.
+	Root = codec.Root
+	// Unit is the encoding of one variable, or of several variables that share memory.
+	Unit = codec.Unit
+)
+
+// The parts that an engine supplies.
+type (
+	// Engine converts between the values that an interpreter stores in interfaces and Go values.
+	Engine = codec.Engine
+	// FuncEngine is an Engine that can store function values.
+	FuncEngine = codec.FuncEngine
+	// Func describes a function value.
+	Func = codec.Func
+	// Captured is a variable that a function has captured.
+	Captured = codec.Captured
+	// Boxer is the Engine for yaegi.
+	Boxer = codec.Boxer
+	// Host has variables of this process that cells can use, such as os.Stdout.
+	Host = codec.Host
+)
+
+// The errors.
+type (
+	// UnserializableError is returned for a value that cannot be stored.
+	UnserializableError = codec.UnserializableError
+	// CorruptError is returned for bytes that are damaged, or have other types than requested.
+	CorruptError = codec.CorruptError
+	// ChangedError is returned if a type has changed since its value was encoded, other than by new fields.
+	ChangedError = codec.ChangedError
+	// LimitError is returned for a value that exceeds a limit.
+	LimitError = codec.LimitError
+	// JSONError is returned for JSON that does not fit a type.
+	JSONError = codec.JSONError
+	// CycleError is returned for a value that has no JSON, because it contains itself or is nested too deeply.
+	CycleError = codec.CycleError
+	// MethodError is returned if the JSON of a value needs a method that only an engine can call.
+	MethodError = codec.MethodError
+	// MismatchError is returned if a type cannot hold a value without a loss.
+	MismatchError = codec.MismatchError
+)
+
+// Defaults of CodecLimits.
+const (
+	DefaultMaxBytes = codec.DefaultMaxBytes
+	DefaultMaxDepth = codec.DefaultMaxDepth
+	DefaultMaxNodes = codec.DefaultMaxNodes
+)
+
+// RemedyUnlock is the Remedy of an UnserializableError for a locked mutex.
+const RemedyUnlock = codec.RemedyUnlock
+
+// Encode encodes variables with a Codec that has no engine.
+func Encode(roots []Root, lim CodecLimits) ([]Unit, error) { return codec.Encode(roots, lim) }
+
+// Decode decodes a unit with a Codec that has no engine.
+func Decode(data []byte, roots []Root, lim CodecLimits) error { return codec.Decode(data, roots, lim) }
+
+// TypeString returns the type of a root as Go source.
+func TypeString(data []byte, index int) (s string, err error) { return codec.TypeString(data, index) }
+
+// DeclaredTypes returns the types of the namespace that a unit mentions.
+func DeclaredTypes(data []byte) (names []string, err error) { return codec.DeclaredTypes(data) }
+
+// FindsType reports whether Decode finds a named type of the standard library without an engine.
+func FindsType(pkg, name string) bool { return codec.FindsType(pkg, name) }
+
+// UnstorableReason returns the reason why a variable of a type can only hold nil, or "".
+func UnstorableReason(t types.Type) string { return codec.UnstorableReason(t) }
+
+// CheckGoVersion returns an error if this version of Go has changed a standard type whose private fields are stored.
+func CheckGoVersion() error { return codec.CheckGoVersion() }
+
+// ClearCache frees the cached descriptions of types.
+func ClearCache() { codec.ClearCache() }
+
+// IsStandIn reports whether yaegi uses a struct type to represent an interface.
+func IsStandIn(rt reflect.Type) bool { return codec.IsStandIn(rt) }
+
+// IsWrapper reports whether yaegi uses a type to give its values the methods of a standard interface.
+func IsWrapper(rt reflect.Type) bool { return codec.IsWrapper(rt) }

@@ -1,0 +1,98 @@
+package codec
+
+import (
+	"bytes"
+	"reflect"
+	"sync"
+	"unsafe"
+)
+
+// A decoded protobuf message must look as if the present code had read it from the wire, although other code may have
+// stored it. The stored types do not show all such edits, so the decoder examines each message.
+
+// messageLayout has the fields of a generated message that the decoder examines.
+type messageLayout struct {
+	unknown, presence uintptr // offsets
+	singular          []MessageField
+	needBits          []MessageField // fields that count as absent without their presence bit, and are zero if they are absent
+}
+
+// messageLayouts has the results of layoutOfMessage by their types.
+var messageLayouts sync.Map
+
+func layoutOfMessage(rt reflect.Type) *messageLayout {
+	if known, ok := messageLayouts.Load(rt); ok {
+		return known.(*messageLayout)
+	}
+	unknown, _ := rt.FieldByName(UnknownField)
+	presence, hasBits := rt.FieldByName(PresenceField)
+	layout := &messageLayout{unknown: unknown.Offset, presence: presence.Offset}
+	for _, f := range MessageFields(PlanOfReflect(rt).Fields) {
+		if f.Number > 0 && !f.Repeated {
+			layout.singular = append(layout.singular, f)
+		}
+		if f.Number > 0 && hasBits && needsBit(rt, f) {
+			layout.needBits = append(layout.needBits, f)
+		}
+	}
+	messageLayouts.Store(rt, layout)
+	return layout
+}
+
+// needsBit reports whether a field belongs to messageLayout.needBits. Only its descriptor has the answer. The names of
+// the methods are constants, because the linker would otherwise keep all methods of the program.
+func needsBit(rt reflect.Type, f MessageField) bool {
+	message := reflect.New(rt).MethodByName("ProtoReflect").Call(nil)[0]
+	fields := message.MethodByName("Descriptor").Call(nil)[0].MethodByName("Fields").Call(nil)[0]
+	byNumber := fields.MethodByName("ByNumber")
+	descriptor := byNumber.Call([]reflect.Value{reflect.ValueOf(f.Number).Convert(byNumber.Type().In(0))})[0]
+	if !descriptor.MethodByName("Message").Call(nil)[0].IsNil() {
+		lazy, ok := descriptor.Interface().(interface{ IsLazy() bool })
+		return ok && lazy.IsLazy() && f.Field.Plan.Kind != Map
+	}
+	enum, isEnum := descriptor.MethodByName("Enum").Call(nil)[0].Interface().(interface{ IsClosed() bool })
+	isClosedEnum := isEnum && enum.IsClosed() // its first value, which marks absence, can be any number
+	return !f.HasDefault && !isClosedEnum && descriptor.MethodByName("HasPresence").Call(nil)[0].Bool()
+}
+
+func (f MessageField) at(message unsafe.Pointer) reflect.Value {
+	return reflect.NewAt(f.Field.Plan.Type, unsafe.Add(message, f.Field.Offset)).Elem()
+}
+
+// finishMessage adapts a decoded message to its code. A field that has gained explicit presence gets its bit.
+func (d *decoder) finishMessage(pl *Plan, p unsafe.Pointer) {
+	layout := layoutOfMessage(pl.Type)
+	for _, f := range layout.needBits {
+		words := unsafe.Slice((*uint32)(unsafe.Add(p, layout.presence)), f.Bit/PresenceWord+1)
+		word, mask := &words[f.Bit/PresenceWord], uint32(1)<<(f.Bit%PresenceWord)
+		if *word&mask == 0 && !f.at(p).IsZero() {
+			*word |= mask
+			d.retyped = true
+		}
+	}
+	if len(*(*[]byte)(unsafe.Add(p, layout.unknown))) > 0 {
+		d.atEnd = append(d.atEnd, func(d *decoder) { d.learnFields(pl, p) })
+	}
+}
+
+// learnFields moves the unknown fields that the code has learned to their places.
+func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
+	layout := layoutOfMessage(pl.Type)
+	for _, f := range layout.singular { // a value that the code has set is newer than an unknown field with its number
+		if v := f.at(p); !v.IsZero() {
+			defer v.Set(reflect.ValueOf(v.Interface()))
+			v.SetZero()
+		}
+	}
+	unknown := (*[]byte)(unsafe.Add(p, layout.unknown))
+	stored := *unknown
+	*unknown = nil
+	if err := MergeIntoMessage(reflect.NewAt(pl.Type, p), stored); err != nil {
+		d.Fail("%s: %v", ShortID(pl), err)
+	}
+	if bytes.Equal(*unknown, stored) {
+		*unknown = stored // the tracker knows this array
+	} else {
+		d.retyped = true
+	}
+}

@@ -1,0 +1,16 @@
+package codec
+
+// Tests make encodings by hand with these parts of the format.
+const (
+	NamedFlag   = namedFlag
+	MaxZoneName = maxZoneName
+	ZoneAt      = zoneAt
+	ZoneLocal   = zoneLocal
+	ZoneNamed   = zoneNamed
+)
+
+var (
+	AppendTime = appendTime
+	ParseTime  = parseTime
+	FixedZone  = fixedZone
+)

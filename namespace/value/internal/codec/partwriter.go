@@ -1,0 +1,114 @@
+package codec
+
+import (
+	"errors"
+	"slices"
+	"unsafe"
+)
+
+// PartWriter encodes some objects of a unit again, or parts of them, and keeps the numbers of all others.
+// A writer relies on a walk that has refused all values that cannot be stored. So the caller first passes all the memory
+// to Walk, then calls EndWalk, and then passes the same memory to Write.
+type PartWriter struct {
+	w writer
+}
+
+// ObjectIndex finds the objects of a unit by their addresses.
+type ObjectIndex interface {
+	// ObjectAt returns the object that contains an address, or nil.
+	ObjectAt(p unsafe.Pointer) (x *Object, number int)
+}
+
+// NewPartWriter returns a writer for the unit of the named variables. It adds new types to the table of the placement.
+func NewPartWriter(c Codec, names []string, placed Placement, index ObjectIndex) *PartWriter {
+	g := &Graph{
+		engine: c.Engine, host: c.Host, lim: WithDefaults(c.Limits),
+		names: names, groups: NewGroups(1), extended: []bool{placed.extended}, known: index,
+	}
+	return &PartWriter{writer{g: g, lim: g.lim, dynamic: placed.Types, firstNumber: len(placed.Objects)}}
+}
+
+var errKeysWithObjects = errors.New("the order of a map's keys depends on the whole unit")
+
+// Walk visits an object or a part of it, and the new objects that it leads to. depth is at least the nesting of the part.
+// admit gets each new object first, and its error ends the walk.
+func (p *PartWriter) Walk(x *Object, depth int, admit func(Object) error) (err error) {
+	if x.Form != FormMap && !x.Plan.HasRefs {
+		return nil
+	}
+	g := p.w.g
+	g.current = x.region()
+	if x.Form == FormMap {
+		err = g.walkMap(g.current)
+	} else {
+		err = g.walkValue(&Plan{Kind: Array, Elem: x.Plan, Len: x.Count, HasRefs: true}, x.Addr, depth)
+	}
+	for err == nil && !g.current.keyRefs && len(g.work) > 0 {
+		next := g.work[len(g.work)-1]
+		g.work = g.work[:len(g.work)-1]
+		if err := admit(next.region.object()); err != nil {
+			return err
+		}
+		err = g.walkRegion(next)
+	}
+	if g.current.keyRefs {
+		return errKeysWithObjects
+	}
+	return err
+}
+
+// EndWalk returns the new objects that the walks have found.
+func (p *PartWriter) EndWalk() ([]Object, error) {
+	if err := p.w.g.mergeRegions(); err != nil {
+		return nil, err
+	}
+	return p.w.g.Objects(), nil
+}
+
+// Reset begins a new output with the given capacity.
+func (p *PartWriter) Reset(capacity int) { p.w.out = make([]byte, 0, capacity) }
+
+// Write adds the body of an object or of a part of it to the output. It sets the count of a map to its present length.
+func (p *PartWriter) Write(x *Object) error {
+	r := x.region()
+	p.w.g.current = r
+	err := p.w.objectBody(r)
+	x.Count = r.count
+	return err
+}
+
+// Bytes returns the output since the last Reset.
+func (p *PartWriter) Bytes() []byte { return p.w.out }
+
+// AppendMentioned extends the list of the unit's objects by the new objects that Write has numbered.
+func (p *PartWriter) AppendMentioned(objects []Object) []Object {
+	for _, mentioned := range p.w.objs[len(objects)-p.w.firstNumber:] {
+		objects = append(objects, mentioned.object())
+	}
+	return objects
+}
+
+// Decls returns the sorted names of the declarations that the written functions need.
+func (p *PartWriter) Decls() []string { return slices.Sorted(slices.Values(p.w.decls)) }
+
+// MaxEntries returns the greatest length of a map of the given type.
+func (p *PartWriter) MaxEntries(pl *Plan) int { return p.w.g.maxEntries(pl) }
+
+// isKnown reports whether one object of the index has all of the given memory.
+func (g *Graph) isKnown(p unsafe.Pointer, size uintptr) bool {
+	if g.known == nil {
+		return false
+	}
+	x, _ := g.known.ObjectAt(p)
+	return x != nil && uintptr(p)+size <= uintptr(x.Addr)+x.Size()
+}
+
+// knownRegion returns the object of the index that contains p, or nil. The next call overwrites the result.
+func (g *Graph) knownRegion(p unsafe.Pointer) *region {
+	x, number := g.known.ObjectAt(p)
+	if x == nil {
+		return nil
+	}
+	g.found = region{addr: x.Addr, plan: x.Plan, form: x.Form, count: x.Count, id: int32(number)}
+	return &g.found
+}

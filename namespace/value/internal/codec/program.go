@@ -1,0 +1,45 @@
+package codec
+
+import (
+	"go/types"
+	"reflect"
+	"slices"
+	"unsafe"
+)
+
+// ProgramEngine is the Engine of a compiled program. Its values are plain Go values, so it boxes none.
+type ProgramEngine interface {
+	Engine
+	// CheckPointer returns the reason to refuse a pointer in a variable, or "". elem is the type of its target.
+	CheckPointer(variable string, elem *Plan, q unsafe.Pointer) (reason string)
+	// DeclareHeld declares the types of decoded values in interfaces, and reports whether Encode would use the same types.
+	DeclareHeld(held []*Plan) bool
+	// Warn notes a suspicion that a stored value could behave differently in another process.
+	Warn(text string)
+}
+
+// CompiledType takes the place of a static type in a compiled program.
+type CompiledType struct{ Plan *Plan }
+
+// Underlying implements types.Type.
+func (t CompiledType) Underlying() types.Type { return t }
+
+func (t CompiledType) String() string { return t.Plan.ID }
+
+// LibraryPlan returns the plan of a type that cells can import. Unlike their plan, it can store a recursive type of gonum.
+func LibraryPlan(rt reflect.Type) *Plan {
+	p := PlanOfReflect(rt)
+	if IsStdPackage(p.Pkg) {
+		return p
+	}
+	list := p.SingleTable().Plans
+	i := slices.IndexFunc(list, func(part *Plan) bool { return part.ID == recursiveID })
+	if i < 0 || namedWithin(list[i].Type) == nil {
+		return p
+	}
+	b := planBuilder{memo: map[planKey]*Plan{}, extended: true}
+	b.ofReflect(namedWithin(list[i].Type)) // first, because its name ends the recursion
+	p = b.ofReflect(rt)
+	FinishAll(b.memo)
+	return p
+}

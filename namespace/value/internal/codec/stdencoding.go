@@ -1,0 +1,341 @@
+package codec
+
+import (
+	"bufio"
+	"bytes"
+	"container/list"
+	"container/ring"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding"
+	"encoding/binary"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/token"
+	"hash/crc32"
+	"hash/fnv"
+	"io"
+	oldrand "math/rand"
+	"math/rand/v2"
+	"net/url"
+	"reflect"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"text/tabwriter"
+	"time"
+	"unsafe"
+
+	celljson "farm/internal/base/text/celljson"
+)
+
+// Encoding is the encoding of a type that is not encoded field by field. The
+// functions get the address of a value of the type.
+type Encoding struct {
+	Check  func(p unsafe.Pointer) string // returns the reason to refuse a value, or ""; nil if no value is refused
+	Remedy string                        // advice for the user after a refusal, see UnserializableError.Remedy
+	Encode func(p unsafe.Pointer) ([]byte, error)
+	Decode func(p unsafe.Pointer, b []byte) error
+	// ToJSON converts the encoding to a value that has the type's JSON.
+	ToJSON func(b []byte) (any, error)
+	// FromJSON sets a value from its JSON.
+	FromJSON func(p unsafe.Pointer, j []byte) error
+}
+
+// fieldwiseTypes are the standard library types that are encoded field by field although they
+// have private fields. The codec can store all of their state.
+var fieldwiseTypes = map[reflect.Type]bool{
+	reflect.TypeFor[bytes.Buffer](): true, reflect.TypeFor[bytes.Reader](): true, reflect.TypeFor[strings.Reader](): true,
+	reflect.TypeFor[list.List](): true, reflect.TypeFor[list.Element](): true, reflect.TypeFor[ring.Ring](): true,
+	reflect.TypeFor[atomic.Bool](): true, reflect.TypeFor[atomic.Int32](): true, reflect.TypeFor[atomic.Int64](): true,
+	reflect.TypeFor[atomic.Uint32](): true, reflect.TypeFor[atomic.Uint64](): true, reflect.TypeFor[atomic.Uintptr](): true,
+	reflect.TypeFor[atomic.Value](): true, reflect.TypeFor[sync.Once](): true, reflect.TypeFor[rand.Rand](): true,
+	reflect.TypeFor[json.SyntaxError](): true,
+}
+
+// extendedTypes are further types of this kind. The first release of farm refuses them, and also
+// describes them as refused inside the description of other types. Variables that contain no
+// values of these types keep that description, so that nodes of that release can read them.
+var extendedTypes = func() map[reflect.Type]bool {
+	m := map[reflect.Type]bool{
+		reflect.TypeFor[bufio.Reader](): true, reflect.TypeFor[bufio.Writer](): true, reflect.TypeFor[bufio.Scanner](): true,
+		reflect.TypeFor[csv.Reader](): true, reflect.TypeFor[csv.Writer](): true, reflect.TypeFor[celljson.Encoder](): true,
+		reflect.TypeFor[tabwriter.Writer](): true, reflect.TypeFor[oldrand.Rand](): true, reflect.TypeFor[io.SectionReader](): true,
+		reflect.TypeFor[url.Userinfo](): true, reflect.TypeFor[oldrand.Zipf](): true, reflect.TypeFor[rand.Zipf](): true,
+		reflect.TypeFor[strings.Replacer](): true,
+	}
+	for _, v := range privateTypeValues {
+		m[reflect.Indirect(reflect.ValueOf(v)).Type()] = true
+	}
+	// One pair list for each algorithm of Replacer.
+	for _, pairs := range [][]string{{"a", "b"}, {"a", "bc"}, {"ab", "c"}, {"ab", "c", "d", "e"}} {
+		r := strings.NewReplacer(pairs...)
+		r.Replace("") // the Replacer chooses its algorithm here
+		if f := reflect.ValueOf(r).Elem().FieldByName("r"); f.Kind() == reflect.Interface && f.Elem().Kind() == reflect.Pointer {
+			m[f.Elem().Type().Elem()] = true
+		}
+	}
+	parts := map[string]reflect.Type{}
+	for t := range m {
+		addNamedTypes(t, parts)
+	}
+	for _, t := range parts {
+		if !token.IsExported(t.Name()) {
+			m[t] = true
+		}
+	}
+	return m
+}()
+
+// privateTypeValues are values of the private types behind constructors of the standard library.
+var privateTypeValues = []any{
+	oldrand.NewSource(0), context.Background(), context.TODO(), io.MultiReader(), io.MultiWriter(), io.TeeReader(nil, nil),
+	crc32.NewIEEE(), hmac.New(sha256.New, nil), fnv.New32(), fnv.New32a(), fnv.New64(), fnv.New64a(), fnv.New128(), fnv.New128a(),
+}
+
+// stdRoots are the first elements of the standard library's import paths. User packages do not
+// begin with them.
+var stdRoots = func() map[string]bool {
+	m := map[string]bool{}
+	for s := range strings.FieldsSeq(`archive bufio builtin bytes cmp compress container context crypto database debug
+		embed encoding errors expvar flag fmt go hash html image index internal io iter log maps math mime net os path
+		plugin reflect regexp runtime slices sort strconv strings structs sync syscall testing text time unicode unique
+		unsafe vendor weak`) {
+		m[s] = true
+	}
+	return m
+}()
+
+// IsStdPackage reports whether an import path belongs to the standard library.
+func IsStdPackage(pkg string) bool {
+	first, _, _ := strings.Cut(pkg, "/")
+	return stdRoots[first]
+}
+
+// useStdEncoding completes the plan of a standard library type that is not encoded field by
+// field. It reports false for all other types. Unless extended is set, it refuses extendedTypes.
+func useStdEncoding(p *Plan, extended bool) bool {
+	if !IsStdPackage(p.Pkg) || p.Kind != Struct || fieldwiseTypes[p.Type] {
+		return false
+	}
+	if extended && p.Type == reflectValue {
+		p.Kind, p.Encoding = Opaque, reflectValueEncoding
+		return true
+	}
+	isExtended := extendedTypes[p.Type] || ErrorTypes()[p.ID] == p.Type
+	if extended && isExtended {
+		return false
+	}
+	if o := opaques[p.Type]; o != nil {
+		p.Kind, p.Encoding = Opaque, o
+		return true
+	}
+	if !HasPrivate(p.Type) {
+		return false
+	}
+	if o := methodEncoding(p.Type); o != nil {
+		p.Kind, p.Encoding = Opaque, o
+		return true
+	}
+	p.Kind, p.Reason = Refused, "a "+p.Type.String()+", which has private state and no binary encoding"
+	return true
+}
+
+// HasPrivate reports whether a struct has an unexported field.
+func HasPrivate(rt reflect.Type) bool {
+	for i := range rt.NumField() {
+		if !rt.Field(i).IsExported() {
+			return true
+		}
+	}
+	return false
+}
+
+// opaques has the types with a special encoding.
+var opaques = map[reflect.Type]*Encoding{
+	reflect.TypeFor[time.Time](): {
+		Encode: func(p unsafe.Pointer) ([]byte, error) { return encodeTime(*(*time.Time)(p)) },
+		Decode: func(p unsafe.Pointer, b []byte) (err error) {
+			*(*time.Time)(p), err = parseTime(b)
+			return err
+		},
+		ToJSON: func(b []byte) (any, error) {
+			t, err := ParseClock(b)
+			if err != nil {
+				return nil, err
+			}
+			return t.Format(time.RFC3339Nano), nil
+		},
+		FromJSON: func(p unsafe.Pointer, j []byte) error { return json.Unmarshal(j, (*time.Time)(p)) },
+	},
+	reflect.TypeFor[strings.Builder](): {
+		Encode: func(p unsafe.Pointer) ([]byte, error) { return []byte((*strings.Builder)(p).String()), nil },
+		Decode: func(p unsafe.Pointer, b []byte) error { setBuilder(p, string(b)); return nil },
+		ToJSON: func(b []byte) (any, error) { return string(b), nil },
+		FromJSON: func(p unsafe.Pointer, j []byte) error {
+			var s string
+			if err := json.Unmarshal(j, &s); err != nil {
+				return err
+			}
+			setBuilder(p, s)
+			return nil
+		},
+	},
+	reflect.TypeFor[regexp.Regexp](): func() *Encoding {
+		o := methodEncoding(reflect.TypeFor[regexp.Regexp]())
+		longest, ok := reflect.TypeFor[regexp.Regexp]().FieldByName("longest")
+		o.Check = func(p unsafe.Pointer) string {
+			if !ok || *(*bool)(unsafe.Add(p, longest.Offset)) {
+				return "a regexp.Regexp made by CompilePOSIX or Longest, which its text does not show"
+			}
+			return ""
+		}
+		return o
+	}(),
+	reflect.TypeFor[sync.Mutex]():     lockEncoding(reflect.TypeFor[sync.Mutex](), "a locked sync.Mutex", RemedyUnlock),
+	reflect.TypeFor[sync.RWMutex]():   lockEncoding(reflect.TypeFor[sync.RWMutex](), "a locked sync.RWMutex", RemedyUnlock),
+	reflect.TypeFor[sync.WaitGroup](): lockEncoding(reflect.TypeFor[sync.WaitGroup](), "a sync.WaitGroup in use", "wait for it before the cell ends"),
+}
+
+// setBuilder sets the text of a Builder. A Builder remembers its address when it is written to,
+// and this one may still move, so setBuilder sets the private field.
+func setBuilder(p unsafe.Pointer, s string) {
+	f, ok := reflect.TypeFor[strings.Builder]().FieldByName("buf")
+	*(*strings.Builder)(p) = strings.Builder{}
+	if !ok || f.Type != reflect.TypeFor[[]byte]() {
+		(*strings.Builder)(p).WriteString(s)
+		return
+	}
+	if s != "" {
+		*(*[]byte)(unsafe.Add(p, f.Offset)) = []byte(s)
+	}
+}
+
+// lockEncoding returns the encoding of a lock type. It has no bytes, and refuses locks that are
+// in use.
+func lockEncoding(rt reflect.Type, reason, remedy string) *Encoding {
+	return &Encoding{
+		Remedy: remedy,
+		Check: func(p unsafe.Pointer) string {
+			if lockInUse(rt, p) {
+				return reason
+			}
+			return ""
+		},
+		Encode: func(unsafe.Pointer) ([]byte, error) { return nil, nil },
+		Decode: func(p unsafe.Pointer, b []byte) error {
+			if len(b) != 0 {
+				return errors.New("a lock has no content")
+			}
+			reflect.NewAt(rt, p).Elem().SetZero()
+			return nil
+		},
+		ToJSON:   func([]byte) (any, error) { return map[string]any{}, nil },
+		FromJSON: func(unsafe.Pointer, []byte) error { return errors.New("a lock cannot be set") },
+	}
+}
+
+// lockInUse reports whether a lock of type rt is in use.
+func lockInUse(rt reflect.Type, p unsafe.Pointer) bool {
+	switch rt {
+	case reflect.TypeFor[sync.Mutex]():
+		m := (*sync.Mutex)(p)
+		if !m.TryLock() {
+			return true
+		}
+		m.Unlock()
+		return false
+	case reflect.TypeFor[sync.RWMutex]():
+		m := (*sync.RWMutex)(p)
+		if !m.TryLock() {
+			return true
+		}
+		m.Unlock()
+		return false
+	}
+	return !reflect.NewAt(rt, p).Elem().IsZero()
+}
+
+type gobEncoder interface{ GobEncode() ([]byte, error) }
+type gobDecoder interface{ GobDecode([]byte) error }
+
+// methodEncoding returns the encoding that a type's own methods define, or nil if it has no such
+// methods.
+func methodEncoding(rt reflect.Type) *Encoding {
+	pt := reflect.PointerTo(rt)
+	at := func(p unsafe.Pointer) any { return reflect.NewAt(rt, p).Interface() }
+	o := &Encoding{
+		ToJSON:   func(b []byte) (any, error) { return opaqueJSON(rt, b) },
+		FromJSON: func(p unsafe.Pointer, j []byte) error { return json.Unmarshal(j, at(p)) },
+	}
+	has := func(ts ...reflect.Type) bool {
+		for _, t := range ts {
+			if !pt.Implements(t) {
+				return false
+			}
+		}
+		return true
+	}
+	switch {
+	case has(reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler]()):
+		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(encoding.BinaryMarshaler).MarshalBinary() }
+		o.Decode = func(p unsafe.Pointer, b []byte) error {
+			return at(p).(encoding.BinaryUnmarshaler).UnmarshalBinary(b)
+		}
+	case has(reflect.TypeFor[gobEncoder](), reflect.TypeFor[gobDecoder]()):
+		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(gobEncoder).GobEncode() }
+		o.Decode = func(p unsafe.Pointer, b []byte) error { return at(p).(gobDecoder).GobDecode(b) }
+	case has(reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()):
+		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(encoding.TextMarshaler).MarshalText() }
+		o.Decode = func(p unsafe.Pointer, b []byte) error { return at(p).(encoding.TextUnmarshaler).UnmarshalText(b) }
+	default:
+		return nil
+	}
+	decode := o.Decode
+	o.Decode = func(p unsafe.Pointer, b []byte) (err error) {
+		defer func() { // decoders of the standard library can panic on hostile bytes
+			if r := recover(); r != nil {
+				err = fmt.Errorf("%v: %v", rt, r)
+			}
+		}()
+		return decode(p, append([]byte(nil), b...))
+	}
+	return o
+}
+
+// opaqueJSON decodes a value of a type with an encoding of its own and returns a value that has
+// its JSON.
+func opaqueJSON(rt reflect.Type, b []byte) (any, error) {
+	v := reflect.New(rt)
+	if err := methodEncoding(rt).Decode(v.UnsafePointer(), b); err != nil {
+		return nil, err
+	}
+	if j, ok := v.Interface().(json.Marshaler); ok {
+		raw, err := j.MarshalJSON()
+		return json.RawMessage(raw), err
+	}
+	if t, ok := v.Interface().(encoding.TextMarshaler); ok {
+		text, err := t.MarshalText()
+		return string(text), err
+	}
+	return b, nil
+}
+
+// AppendString appends the encoding of a string.
+func AppendString(b []byte, s string) []byte {
+	b = binary.AppendUvarint(b, uint64(len(s)))
+	return append(b, s...)
+}
+
+func cutString(b []byte) (string, []byte, bool) {
+	n, k := binary.Uvarint(b)
+	if k <= 0 || n > uint64(len(b)-k) {
+		return "", nil, false
+	}
+	b = b[k:]
+	return string(b[:n]), b[n:], true
+}

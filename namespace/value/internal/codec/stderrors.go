@@ -1,0 +1,113 @@
+package codec
+
+import (
+	"archive/tar"
+	"compress/flate"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+	"net/netip"
+	"net/url"
+	"reflect"
+	"regexp/syntax"
+	"sync"
+	"time"
+	"unsafe"
+)
+
+// ErrorTypes returns further errors of the standard library that a decoding process finds by name, and the types
+// of their fields. They are encoded field by field, like extendedTypes. Releases that lack this table report that they
+// cannot find the types, unless their engine does.
+var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
+	list := []error{
+		&json.UnmarshalTypeError{}, &json.InvalidUnmarshalError{}, &json.UnsupportedTypeError{}, &json.UnsupportedValueError{},
+		&json.MarshalerError{}, &url.Error{}, url.EscapeError(""), url.InvalidHostError(""), &syntax.Error{}, &fs.PathError{},
+		hex.InvalidByteError(0), flate.CorruptInputError(0),
+		errorOf(time.ParseDuration("")), errorOf(netip.ParseAddr("")), errorOf(netip.ParsePrefix("")), // private types
+		tar.NewWriter(io.Discard).WriteHeader(&tar.Header{Size: -1}),
+	}
+	m := map[string]reflect.Type{StoredID(reflectValue): reflectValue} // so that its fields stay out
+	for _, err := range list {
+		addNamedTypes(reflect.TypeOf(err), m)
+	}
+	return m
+})
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// Errors of the packages json, xml and asn1 have fields of these types.
+var (
+	reflectType  = reflect.TypeFor[reflect.Type]()
+	reflectValue = reflect.TypeFor[reflect.Value]()
+)
+
+// A reflect.Type that denotes T is stored as the zero value of struct{ Of *T `json:"-"` }. So the bytes describe T like
+// any other type, and their JSON is {}, like that of a reflect.Type. The struct does not implement reflect.Type, so a
+// release without this rule refuses to decode it.
+const (
+	sampleField = "Of"
+	sampleTag   = `json:"-"`
+)
+
+// nilPointerTo returns the field of the sample for a reflect.Type.
+func nilPointerTo(v reflect.Value) reflect.Value {
+	return reflect.Zero(reflect.PointerTo(v.Interface().(reflect.Type)))
+}
+
+// samplePlan returns the plan of the sample whose field has the given plan.
+func samplePlan(pointer *Plan) *Plan {
+	p := &Plan{Kind: Struct, Fields: []Field{{Name: sampleField, Tag: sampleTag, Plan: pointer}}}
+	p.Type = reflect.StructOf([]reflect.StructField{{Name: sampleField, Type: pointer.Type, Tag: sampleTag}})
+	p.ID = UnnamedID(p)
+	p.Finish()
+	return p
+}
+
+// typeOfSample returns the reflect.Type that a sample stands for. It returns any other value unchanged.
+func typeOfSample(v reflect.Value) reflect.Value {
+	if v.Kind() != reflect.Struct || v.NumField() != 1 || v.Field(0).Kind() != reflect.Pointer {
+		return v
+	}
+	return reflect.ValueOf(v.Field(0).Type().Elem())
+}
+
+// reflectValueEncoding stores the NaN or infinity that package json has refused, as the 4 or 8 bytes of the number.
+// The zero Value has no bytes.
+var reflectValueEncoding = &Encoding{
+	Check: func(p unsafe.Pointer) string {
+		v := *(*reflect.Value)(p)
+		if !v.IsValid() || v.Type() == BasicTypes[Float32] || v.Type() == BasicTypes[Float64] {
+			return ""
+		}
+		return "a reflect.Value with a " + v.Type().String()
+	},
+	Encode: func(p unsafe.Pointer) ([]byte, error) {
+		switch v := *(*reflect.Value)(p); v.Kind() {
+		case reflect.Float32:
+			return binary.LittleEndian.AppendUint32(nil, math.Float32bits(float32(v.Float()))), nil
+		case reflect.Float64:
+			return binary.LittleEndian.AppendUint64(nil, math.Float64bits(v.Float())), nil
+		}
+		return nil, nil
+	},
+	Decode: func(p unsafe.Pointer, b []byte) error {
+		v := (*reflect.Value)(p)
+		switch len(b) {
+		case 0:
+			*v = reflect.Value{}
+		case 4:
+			*v = reflect.ValueOf(math.Float32frombits(binary.LittleEndian.Uint32(b)))
+		case 8:
+			*v = reflect.ValueOf(math.Float64frombits(binary.LittleEndian.Uint64(b)))
+		default:
+			return errors.New("it is no number")
+		}
+		return nil
+	},
+	ToJSON:   func([]byte) (any, error) { return map[string]any{}, nil },
+	FromJSON: func(unsafe.Pointer, []byte) error { return errors.New("a reflect.Value cannot be set") },
+}

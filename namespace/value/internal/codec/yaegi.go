@@ -1,0 +1,310 @@
+package codec
+
+import (
+	"errors"
+	"fmt"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+	"unsafe"
+)
+
+// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores a struct
+// in the interface. The struct has the value and a node of the syntax tree that knows the type.
+// Boxer reads and makes such structs by reflection on their private fields, without importing
+// yaegi. It refuses content that has an unexpected form. Only one goroutine at a time may use a
+// Boxer.
+type Boxer struct {
+	// Type returns a named type that the interpreter declares, or nil if there is none.
+	Type func(pkg, name string) types.Type
+	// Donor returns interface content that the interpreter made from a value of static type t,
+	// such as an element of []any{v}. Boxer reuses its node.
+	Donor func(t types.Type) (reflect.Value, error)
+	// Form returns the interpreter's run-time type for a type.
+	Form func(t types.Type) (reflect.Type, error)
+	// Types returns the named types that the interpreter declares.
+	Types func() []*types.Named
+	// Wrap returns the content that the interpreter makes when v, of static type t, is assigned
+	// to an interface of the standard library.
+	Wrap func(iface, t types.Type, v reflect.Value) (reflect.Value, error)
+	// Open removes what the engine has added to the interpreter's content of an interface. It reports whether the
+	// restored value will differ for that reason. Close adds it to content for an empty interface. Both can be nil.
+	Open  func(content reflect.Value) (_ reflect.Value, differs bool)
+	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
+	// Unboxed reports whether a released worker would have the content of an empty interface without a box. The encoding
+	// then has the type of the value, but does not ask for a box. Close gets that fact back. Unboxed can be nil.
+	Unboxed func(content reflect.Value) bool
+	// Aliased is set if a value in an interface is also the memory of a variable. The interpreter
+	// does not always copy a value that is assigned to an interface. The encoding has a separate
+	// copy, as Go requires, so the restored state differs from the one in memory.
+	Aliased bool
+
+	donors map[string]reflect.Value
+}
+
+// errUnknownContent is returned for interface content whose type cannot be determined.
+var errUnknownContent = errors.New("of a type declared in a cell, in an interface that does not record the type")
+
+// Unbox implements Engine.
+func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner reflect.Value, err error) {
+	unboxed := b.isUnboxed(v)
+	if b.Open != nil {
+		var differs bool
+		v, differs = b.Open(v)
+		b.Aliased = b.Aliased || differs
+	}
+	if IsWrapper(v.Type()) {
+		return b.unwrap(v)
+	}
+	if !IsStandIn(v.Type()) {
+		return nil, v, nil
+	}
+	defer func() {
+		if r := recover(); r != nil {
+			err = errUnknownContent
+		}
+	}()
+	text := ""
+	for IsStandIn(v.Type()) {
+		node, val := standInParts(v)
+		if !val.IsValid() || val.Kind() == reflect.Interface && val.IsNil() {
+			return nil, reflect.Value{}, nil
+		}
+		text = node.Elem().FieldByName("typ").Elem().FieldByName("str").String()
+		v = val
+	}
+	b.Aliased = b.Aliased || v.CanAddr()
+	t = b.parseType(text)
+	if t == nil {
+		return nil, v, errUnknownContent
+	}
+	if PlanOf(t, v.Type()).Kind == Refused {
+		return nil, v, errUnknownContent
+	}
+	if unboxed && b.storesOnlyForm(t, v.Type()) {
+		b.Aliased = true
+		return nil, v, nil
+	}
+	return t, v, nil
+}
+
+func (b *Boxer) isUnboxed(content reflect.Value) bool { return b.Unboxed != nil && b.Unboxed(content) }
+
+// storesOnlyForm reports whether an empty interface stores a value of type t without the name of the type. Released
+// workers find a named type only if it declares a method or implements a declared interface.
+func (b *Boxer) storesOnlyForm(t types.Type, rt reflect.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	n, isNamed := types.Unalias(t).(*types.Named)
+	if !isNamed || n.NumMethods() > 0 || PlanOfReflect(rt).Unfindable() != "" {
+		return false
+	}
+	return !slices.ContainsFunc(b.Types(), func(other *types.Named) bool {
+		iface, ok := other.Underlying().(*types.Interface)
+		return ok && iface.NumMethods() > 0 && types.Implements(t, iface)
+	})
+}
+
+// isDeclared reports whether t is a named type of the namespace, or a pointer to one.
+func isDeclared(t types.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	n, ok := t.(*types.Named)
+	return ok && n.Obj().Pkg() != nil && n.Obj().Pkg().Path() == "main"
+}
+
+// standInParts returns the two fields of yaegi's struct.
+func standInParts(v reflect.Value) (node, val reflect.Value) {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	f := c.FieldByName("value")
+	return c.FieldByName("node"), *(*reflect.Value)(unsafe.Pointer(f.UnsafeAddr()))
+}
+
+// parseType returns the type for yaegi's text of a type, or nil. The text is reliable only for
+// named types, pointers to them, and predeclared types.
+func (b *Boxer) parseType(text string) types.Type {
+	name, pointer := strings.CutPrefix(text, "*")
+	pkg, base, ok := strings.Cut(name, ".")
+	var t types.Type
+	if ok {
+		t = b.Type(pkg, base)
+	} else if o, isType := types.Universe.Lookup(name).(*types.TypeName); isType {
+		t, _ = o.Type().(*types.Basic)
+	}
+	if t == nil || reflect.ValueOf(t).IsNil() {
+		return nil
+	}
+	if pointer {
+		return types.NewPointer(t)
+	}
+	return t
+}
+
+// IsWrapper reports whether yaegi uses a type to give interpreted values the methods of a
+// standard library interface. Such a struct has the value in the field IValue and one field for
+// each method.
+func IsWrapper(rt reflect.Type) bool {
+	return rt.Kind() == reflect.Struct && strings.HasPrefix(rt.Name(), "_") && strings.Contains(rt.PkgPath(), "yaegi") &&
+		rt.NumField() > 1 && rt.Field(0).Name == "IValue"
+}
+
+// unwrap returns the type and value in a wrapper. The wrapper does not store the type, so unwrap
+// searches the namespace for a type with the same methods and memory layout. It refuses the value
+// if several types match. For some structs the interpreter keeps only a part of the value. unwrap
+// refuses these too.
+func (b *Boxer) unwrap(w reflect.Value) (types.Type, reflect.Value, error) {
+	v := w.Field(0).Elem()
+	if b.Types == nil || !v.IsValid() {
+		return nil, w, errUnknownContent
+	}
+	b.Aliased = true // the wrapper's methods use memory of the interpreter that other values share
+	var found []types.Type
+	partial := ""
+	for _, n := range b.Types() {
+		for _, t := range [...]types.Type{n, types.NewPointer(n)} {
+			switch {
+			case types.IsInterface(n) || !hasMethods(t, w.Type()):
+			case fitsWrapped(t, v.Type()):
+				found = append(found, t)
+			case t == types.Type(n) && partFitsWrapped(n, v.Type()):
+				partial = n.Obj().Name()
+			}
+		}
+	}
+	switch {
+	case len(found) == 1 && partial == "":
+		return found[0], v, nil
+	case len(found) == 0 && partial != "":
+		return nil, w, fmt.Errorf("a struct of type %s in an interface of the standard library, of which yaegi stores only a part: use a pointer", partial)
+	case len(found) == 0:
+		return nil, w, errUnknownContent
+	}
+	names := make([]string, 0, len(found)+1)
+	for _, t := range found {
+		names = append(names, shortType(t))
+	}
+	if partial != "" {
+		names = append(names, partial)
+	}
+	return nil, w, fmt.Errorf("of type %s in an interface of the standard library, because yaegi cannot distinguish types with the same methods and memory layout", strings.Join(names, " or "))
+}
+
+func shortType(t types.Type) string {
+	return types.TypeString(t, func(*types.Package) string { return "" })
+}
+
+// hasMethods reports whether a type has the methods for which a wrapper has fields.
+func hasMethods(t types.Type, wrapper reflect.Type) bool {
+	set := types.NewMethodSet(t)
+	for i := 1; i < wrapper.NumField(); i++ {
+		if set.Lookup(nil, strings.TrimPrefix(wrapper.Field(i).Name, "W")) == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// fitsWrapped reports whether a wrapper stores a complete value of static type t as a Go value of
+// type rt.
+func fitsWrapped(t types.Type, rt reflect.Type) bool {
+	if s, ok := t.Underlying().(*types.Struct); ok && s.NumFields() > 0 {
+		return false
+	}
+	return PlanOf(t, rt).Kind != Refused && pointeeSupported(t, rt)
+}
+
+// pointeeSupported checks the type behind a pointer. A plan can refuse that type without refusing
+// the pointer.
+func pointeeSupported(t types.Type, rt reflect.Type) bool {
+	p, ok := t.Underlying().(*types.Pointer)
+	return !ok || PlanOf(p.Elem(), rt.Elem()).Kind != Refused
+}
+
+// partFitsWrapped reports whether rt can be the part that the interpreter keeps of a struct: its
+// last field that is not a nil interface.
+func partFitsWrapped(t types.Type, rt reflect.Type) bool {
+	s, ok := t.Underlying().(*types.Struct)
+	if !ok {
+		return false
+	}
+	last := s.NumFields() - 1
+	return last >= 0 && (types.IsInterface(s.Field(last).Type()) || PlanOf(s.Field(last).Type(), rt).Kind != Refused)
+}
+
+// Box implements Engine.
+func (b *Boxer) Box(iface types.Type, rt reflect.Type, t types.Type, v reflect.Value) (reflect.Value, error) {
+	if rt.Kind() == reflect.Interface && rt.NumMethod() > 0 {
+		if iface == nil && rt == ErrorType { // field of a standard library type
+			iface = types.Universe.Lookup("error").Type()
+		}
+		if b.Wrap == nil || iface == nil {
+			return reflect.Value{}, errors.New("the engine cannot put it into an interface of the standard library")
+		}
+		return b.Wrap(iface, t, v)
+	}
+	return b.box(rt, t, v, false)
+}
+
+// box is Box for an interface that is empty or belongs to the namespace.
+func (b *Boxer) box(rt reflect.Type, t types.Type, v reflect.Value, unboxed bool) (reflect.Value, error) {
+	d, err := b.donor(t)
+	if err != nil {
+		return reflect.Value{}, err
+	}
+	_, val := standInParts(d)
+	if val.Type() != v.Type() {
+		return reflect.Value{}, fmt.Errorf("the engine holds a %v", val.Type())
+	}
+	c := reflect.New(d.Type()).Elem()
+	c.Set(d)
+	*(*reflect.Value)(unsafe.Pointer(c.FieldByName("value").UnsafeAddr())) = reflect.ValueOf(v.Interface())
+	if b.Close != nil && rt.Kind() == reflect.Interface {
+		return b.Close(t, c, unboxed), nil
+	}
+	return c, nil
+}
+
+// Named implements Engine.
+func (b *Boxer) Named(pkg, name string) (types.Type, reflect.Type, error) {
+	t := b.Type(pkg, name)
+	if t == nil {
+		return nil, nil, errors.New("it is not declared")
+	}
+	if b.Form != nil {
+		rt, err := b.Form(t)
+		return t, rt, err
+	}
+	d, err := b.donor(t)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, val := standInParts(d)
+	return t, val.Type(), nil
+}
+
+// donor returns the Donor content for a type. It asks the interpreter once for each type.
+func (b *Boxer) donor(t types.Type) (reflect.Value, error) {
+	id := typeID(t)
+	if d, ok := b.donors[id]; ok {
+		return d, nil
+	}
+	d, err := b.Donor(t)
+	if err != nil {
+		return reflect.Value{}, err
+	}
+	if d.Kind() == reflect.Interface {
+		d = d.Elem()
+	}
+	if !d.IsValid() || !IsStandIn(d.Type()) {
+		return reflect.Value{}, errors.New("the engine does not keep its type")
+	}
+	if b.donors == nil {
+		b.donors = map[string]reflect.Value{}
+	}
+	b.donors[id] = d
+	return d, nil
+}

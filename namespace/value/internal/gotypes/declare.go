@@ -1,0 +1,176 @@
+package gotypes
+
+import (
+	"fmt"
+	"go/token"
+	"hash/crc32"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"farm/namespace/value/internal/codec"
+	"farm/namespace/value/internal/valuejson"
+)
+
+// TypeScope is a namespace that receives the types of another program.
+type TypeScope interface {
+	// Imported returns the source for a named type if cells can import it, and otherwise "".
+	Imported(pkg, name string) string
+	// Name returns the name that a type gets in the namespace.
+	Name(name string) string
+	// Declare declares such a name, or checks that its declaration agrees.
+	Declare(name, underlying string) error
+	// MarkGoForm gives a declared type the mark InGoForm.
+	MarkGoForm(name string) error
+}
+
+// Declare declares the types of a unit's first root in a scope. It returns the value with these types, and the source
+// of its type. The error is one of Convert or of the scope.
+func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, err error) {
+	defer codec.RecoverError(&err)
+	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	d := declarer{scope: scope, named: map[*codec.Plan]declaredType{}, owners: map[string]*codec.Plan{}}
+	root := d.translate(p.plan(), "")
+	for _, t := range d.declared {
+		if err := scope.Declare(t.plan.Name, t.source); err != nil {
+			return nil, "", err
+		}
+		for _, marked := range marksOf(d.owners[t.plan.Name], t.plan.Name) {
+			if err := scope.MarkGoForm(marked); err != nil {
+				return nil, "", err
+			}
+		}
+	}
+	return m.convert(p, root.plan), root.source, nil
+}
+
+// declarer translates the types of another program into types of a namespace.
+type declarer struct {
+	scope    TypeScope
+	named    map[*codec.Plan]declaredType
+	owners   map[string]*codec.Plan // the type that has got a name
+	declared []declaredType         // with the source of their underlying types
+}
+
+type declaredType struct {
+	plan   *codec.Plan
+	source string
+}
+
+// translate returns the namespace's type for a type, which path leads to.
+func (d *declarer) translate(from *codec.Plan, path string) declaredType {
+	if t, known := d.named[from]; known {
+		return t
+	}
+	if from.Kind == codec.Interface && (from.ID == "any" || from.ID == "error") {
+		return declaredType{from, from.ID}
+	}
+	if codec.IsZone(from) {
+		return declaredType{from, "*" + d.scope.Imported("time", "Location")}
+	}
+	if from.Kind != codec.Refused && codec.IsLibrary(from.Pkg) {
+		if source := d.scope.Imported(from.Pkg, from.Name); source != "" {
+			return declaredType{from, source}
+		}
+	}
+	if from.Kind >= codec.Interface || from.Kind == codec.UnsafePointer {
+		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("a namespace cannot declare the type %s: %s", codec.ShortID(from), remedyWrap)})
+	}
+	to := &codec.Plan{Kind: from.Kind, Len: from.Len, MinSize: from.MinSize}
+	if from.Name == "" {
+		source := d.underlying(from, to, path)
+		to.ID = codec.UnnamedID(to)
+		return declaredType{to, source}
+	}
+	to.Pkg, to.Name = codec.DeclaredPath, d.freeName(from)
+	to.ID = codec.DeclaredPath + "." + to.Name
+	if other := d.owners[to.Name]; other != nil {
+		const reason = "the types %s and %s would have the same name in the namespace: rename one of them"
+		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf(reason, other.ID, from.ID)})
+	}
+	d.owners[to.Name], d.named[from] = from, declaredType{to, to.Name}
+	source := d.underlying(from, to, path)
+	d.declared = append(d.declared, declaredType{to, source})
+	return d.named[from]
+}
+
+// freeName returns the name of a type in the namespace. The first type with a name keeps it. A type of another package
+// becomes payment_Status, and a further instance of a generic type gets a checksum.
+func (d *declarer) freeName(from *codec.Plan) string {
+	plain := identifierOf(from.Name)
+	name := d.scope.Name(plain)
+	other := d.owners[name]
+	if other == nil {
+		return name
+	}
+	if qualified := identifierOf(from.Pkg) + "_" + plain; other.Pkg != from.Pkg && token.IsIdentifier(qualified) {
+		name = d.scope.Name(qualified)
+	}
+	if d.owners[name] == nil {
+		return name
+	}
+	return d.scope.Name(withChecksum(plain, from.ID))
+}
+
+// withChecksum returns a name that differs for types with different ids.
+func withChecksum(name, id string) string {
+	return fmt.Sprintf("%s_%08x", name, crc32.ChecksumIEEE([]byte(id)))
+}
+
+// underlying translates the components of a type, and returns the source of its underlying type.
+func (d *declarer) underlying(from, to *codec.Plan, path string) string {
+	var prefix string
+	switch from.Kind {
+	case codec.Struct:
+		return d.structType(from, to, path)
+	case codec.Pointer:
+		prefix = "*"
+	case codec.Slice:
+		prefix = "[]"
+	case codec.Array:
+		prefix = "[" + strconv.Itoa(from.Len) + "]"
+	case codec.Map:
+		key := d.translate(from.Key, path)
+		to.Key, prefix = key.plan, "map["+key.source+"]"
+	case codec.Uint8:
+		return "byte"
+	default:
+		return codec.KindNames[from.Kind]
+	}
+	elem := d.translate(from.Elem, path)
+	to.Elem = elem.plan
+	return prefix + elem.source
+}
+
+func (d *declarer) structType(from, to *codec.Plan, path string) string {
+	var lines []string
+	for _, f := range from.Fields {
+		if !token.IsIdentifier(f.Name) || slices.ContainsFunc(to.Fields, func(g codec.Field) bool { return g.Name == f.Name }) {
+			panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("invalid name of a field: %q", valuejson.Shorten(f.Name))})
+		}
+		t := d.translate(f.Plan, path+"."+f.Name)
+		line := t.source
+		f.Plan = t.plan
+		f.Embedded = f.Embedded && line[strings.LastIndexAny(line, "*.")+1:] == f.Name // unless its type has got another name
+		if !f.Embedded {
+			line = f.Name + " " + line
+		}
+		if f.Tag != "" {
+			line += " " + strconv.Quote(f.Tag)
+		}
+		to.Fields, lines = append(to.Fields, f), append(lines, line)
+	}
+	return "struct{" + strings.Join(lines, "; ") + "}"
+}
+
+// identifierOf returns an identifier for the name of a type: Pair_int_Item for Pair[int,example.com/shop.Item].
+func identifierOf(name string) string {
+	words := strings.FieldsFunc(name, func(c rune) bool {
+		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("_./-", c)
+	})
+	for i, word := range words {
+		words[i] = word[strings.LastIndexAny(word, "./-")+1:]
+	}
+	return strings.Join(words, "_")
+}
