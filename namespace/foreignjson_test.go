@@ -30,10 +30,10 @@ type (
 )
 
 func (s checkedPhase) MarshalText() ([]byte, error) {
-	if s != "open" && s != "paid" {
+	if s != "p" {
 		return nil, errors.New("unknown phase")
 	}
-	return []byte(s), nil
+	return []byte("paid"), nil
 }
 
 func (s phase) MarshalText() ([]byte, error)   { return []byte(s), nil }
@@ -80,7 +80,8 @@ func TestJSONNeitherErasesNorMisreadsTypesWithMethods(t *testing.T) {
 		{packed("\xff"), `"\ufffd"`, "type packed"},
 		{packed("a"), `"a"`, ""},
 		{[]phase{"open"}, `["paid","open"]`, ""},
-		{map[checkedPhase]checkedPhase{"open": "open"}, `{"paid":"paid"}`, ""},
+		{map[phase]phase{"open": "open"}, `{"paid":"paid"}`, ""},
+		{checkedPhase("p"), `"paid"`, "type checkedPhase"},
 		{rawJSON(`"a"`), `"b"`, "type rawJSON"},
 		{cents(1200), `13`, "type cents"},
 		{struct{ S closed }{closed{1}}, `{"S":{}}`, ""},

@@ -10,6 +10,7 @@ package deploycheck
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/internal/program/schema"
 )
@@ -134,7 +135,15 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	}
 }
 
+// isOfSeventhRelease reports whether that release has described a struct.
+func isOfSeventhRelease(s schema.Struct) bool {
+	return !slices.ContainsFunc(s.Methods, func(m schema.Method) bool { return m.Signature != "" })
+}
+
 func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
+	if isOfSeventhRelease(*now) && !isOfSeventhRelease(old) {
+		c.linkedPackage = strings.SplitAfter(c.Types[now.Fields].Text, ".")[0]
+	}
 	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
 	for _, f := range c.Types[now.Fields].Fields {
 		if slices.Contains(old.Declared, f.Name) && fieldNamed(c.Types[old.Fields], f.Name) == nil {

@@ -131,6 +131,26 @@ func TestTypesInInterfaces(t *testing.T) {
 	wantTexts(t, "from any", deploy(t, describe[struct{ Shapes []any }](t), first).Refusals, "shape cannot hold each stored interface {}")
 }
 
+func TestRollbackToAProgramWithFewerLinkedTypes(t *testing.T) {
+	type account struct{ Extra any }
+	version := func(signature string, further ...string) *schema.Description {
+		d := describe[account](t)
+		d.Structs[0].Methods[0].Signature = signature
+		extra := d.Types[d.Structs[0].Fields].Fields[0].Type
+		for _, name := range further {
+			held := d.Add(schema.Type{Kind: schema.KindStruct, ID: name, Text: name})
+			d.Types[extra].Holds = append(d.Types[extra].Holds, held)
+		}
+		return d
+	}
+	released, rebuilt := version(""), version("()", "util.Options")
+	v := deploy(t, released, rebuilt, released)
+	wantTexts(t, "refusals of the rollback", v.Refusals)
+	wantTexts(t, "warnings of the rollback", v.Warnings, "util.Options")
+	wantTexts(t, "removed type", deploy(t, rebuilt, version("()")).Refusals, "util.Options")
+	wantTexts(t, "own package", deploy(t, version("()", "deploycheck.Bonus"), released).Refusals, "Bonus")
+}
+
 type ranking struct {
 	Less func() `farm:"binary"`
 }

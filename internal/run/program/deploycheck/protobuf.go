@@ -7,7 +7,7 @@ import (
 	"farm/internal/program/schema"
 )
 
-// This file pairs the fields of two protobuf messages by their numbers, as package value does. A message keeps the fields
+// This file pairs the fields of two protobuf messages by name or number, as package gotypes does. A message keeps the fields
 // that its code lacks, so none needs to be remembered.
 
 const remedyNumber = "keep the old field, and add a field with a new number"
@@ -68,17 +68,11 @@ func (c *comparison) compareMessages(s step) bool {
 		return false
 	case isRenamed:
 		c.warn(s.path, "%s gets the fields of each stored %s by their numbers", now.Text, old.Text)
-	case renumbered != nil:
-		c.warn(s.path+"."+renumbered.Name, "the field has another number; stored values go to the field with the number %d, if there is one", renumbered.Number)
 	}
 	sources := map[string]protoField{} // by the new oneofs
 	for _, f := range fields {
-		target := findField(targets, func(g protoField) bool {
-			if f.Number == 0 {
-				return g.Name == f.Name
-			}
-			return g.Number == f.Number
-		})
+		target := c.targetOf(f, targets)
+		c.checkTarget(s.path+"."+f.Name, f, fields, targets)
 		if target == nil {
 			continue
 		}
@@ -93,7 +87,58 @@ func (c *comparison) compareMessages(s step) bool {
 	return true
 }
 
-// compareProtoField compares the types of two fields with the same number.
+// targetOf returns the field that receives a stored field, or nil. The descriptions of the seventh release have no numbers.
+func (c *comparison) targetOf(f protoField, targets []protoField) *protoField {
+	byName := findField(targets, func(g protoField) bool { return g.Name == f.Name })
+	keepsType := byName != nil && c.protoShape(f.Type) == c.protoShape(byName.Type)
+	if keepsType || f.Number == 0 {
+		return byName
+	}
+	return findField(targets, func(g protoField) bool { return g.Number == f.Number })
+}
+
+// fieldShape is what a field must keep, so that its value follows its name.
+type fieldShape struct {
+	repeated     bool
+	key, element schema.Kind // all numbers have the same element
+	message      string
+}
+
+func (c *comparison) protoShape(field schema.Ref) (shape fieldShape) {
+	element, repeated := c.protoElement(field)
+	if t := c.Types[element]; t.Kind == schema.KindMap {
+		shape.key = c.Types[t.Key].Kind
+		element, _ = c.protoElement(t.Elem)
+	}
+	t := c.Types[element]
+	shape.repeated, shape.element = repeated, t.Kind
+	if _, isNumber := numbers[t.Kind]; isNumber {
+		shape.element = "float64"
+	}
+	if t.Kind == schema.KindStruct {
+		shape.message = t.Text
+	}
+	return shape
+}
+
+// checkTarget handles a field whose name and number may lead to different fields.
+func (c *comparison) checkTarget(path string, f protoField, fields, targets []protoField) {
+	target := c.targetOf(f, targets)
+	keepsTarget := func(other protoField) bool { return other.Name == target.Name && c.targetOf(other, targets) == target }
+	switch {
+	case target == nil && f.Number == 0 && len(targets) > 0:
+		c.warn(path, "the field is gone or renamed. The farm that deployed it has not noted its number, so check that no field of another type or meaning has that number")
+	case target == nil && slices.ContainsFunc(targets, func(g protoField) bool { return g.Name == f.Name }):
+		c.warn(path, "the field has another number and another type, so it is empty in stored messages: %s", remedyNumber)
+	case target == nil, f.Number == 0:
+	case target.Name != f.Name && slices.ContainsFunc(fields, keepsTarget):
+		c.refuse(path, "the field is gone, and %[1]s has taken its number: give %[1]s its old number, or a name that the message has not used", target.Name)
+	case target.Number != f.Number:
+		c.warn(path, "the field has another number, and keeps its stored values. If they must follow the number %d, give the field a new name", f.Number)
+	}
+}
+
+// compareProtoField compares the types of a stored field and its target.
 func (c *comparison) compareProtoField(path string, oldField, newField schema.Ref) {
 	from, wasRepeated := c.protoElement(oldField)
 	to, isRepeated := c.protoElement(newField)

@@ -3,11 +3,14 @@ package deploycheck
 import (
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"farm/namespace/value"
 )
 
 // The check and the decoder agree with protobuf about the edits in testdata/messages/edits.txt.
@@ -78,4 +81,34 @@ func TestMessagesOfADescriptionWithoutNumbers(t *testing.T) {
 	for what, v := range map[string]Verdict{"upgrade": deploy(t, released, describe[account](t)), "rollback": deploy(t, describe[account](t), released)} {
 		wantTexts(t, what, append(v.Refusals, v.Warnings...))
 	}
+}
+
+func TestPointersIntoAnEditedMessage(t *testing.T) {
+	//nolint:unused // the fields of generated code
+	type Timestamp struct {
+		Nanos         *int32 `protobuf:"varint,2,opt,name=nanos"`
+		Whole         int64  `protobuf:"varint,1,opt,name=whole"`
+		unknownFields []byte
+		sizeCache     int32
+	}
+	type clock[Message any] struct {
+		Renamed  *int64
+		Reshaped *int32
+		Stamp    *Message
+	}
+	stamp := &Timestamp{Whole: 9, Nanos: new(int32(7))}
+	from := succeeds(value.NewReceiver(reflect.TypeFor[clock[Timestamp]](), nil, nil, value.CodecLimits{}))(t)
+	to := succeeds(value.NewReceiver(reflect.TypeFor[clock[timestamppb.Timestamp]](), nil, nil, value.CodecLimits{}))(t)
+	from.Pointer.Elem().Set(reflect.ValueOf(clock[Timestamp]{Renamed: &stamp.Whole, Reshaped: stamp.Nanos, Stamp: stamp}))
+	if err := to.Decode(succeeds(from.Codec.Encode(from.Roots))(t)[0], false); err != nil {
+		t.Fatal(err)
+	}
+	got := to.Pointer.Interface().(*clock[timestamppb.Timestamp])
+	if got.Renamed != &got.Stamp.Seconds {
+		t.Error("the pointer to a renamed field leads to a copy")
+	}
+	if *got.Renamed != 9 || *got.Reshaped != 7 || got.Stamp.Nanos != 7 {
+		t.Errorf("the values are %d, %d and %v", *got.Renamed, *got.Reshaped, got.Stamp)
+	}
+	wantTexts(t, "warnings", to.TakeWarnings(), "nanos has changed its shape")
 }

@@ -3,6 +3,7 @@ package deploycheck
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/internal/program/schema"
 )
@@ -17,6 +18,9 @@ const (
 type comparison struct {
 	*schema.Description      // has the types of both versions
 	forArguments        bool // the values can be JSON, and nothing may be discarded
+	// linkedPackage is set for a rollback to a program of the seventh release, which links the unused structs of only this
+	// package. It is a prefix of Type.Text.
+	linkedPackage string
 
 	queue      []step // so that each change gets its shortest path, and a deep type needs no stack
 	seen       map[pair]bool
@@ -155,21 +159,34 @@ func (c *comparison) compareHeld(s step) {
 	for _, held := range c.Types[s.now].Holds {
 		successors[c.Types[c.named(held)].ID] = held
 	}
+	var unlinked []string
 	for _, held := range c.Types[s.old].Holds {
 		old := c.Types[c.named(held)]
 		path := s.path + ".(" + c.Types[held].Text + ")"
 		switch now, exists := successors[old.ID]; {
 		case isOneofWrapper(old) && c.Types[s.old].Std:
+		case !exists && c.Types[s.old].Std && c.mayBeUnlinked(old):
+			unlinked = append(unlinked, old.Text)
 		case !exists:
 			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
 				"keep the type with its name and its methods, and an import of its package. "+
-				"An instance of a generic type also needs a line such as var _ = Changed[int]{}. If no object holds it, force the change")
+				"An instance of a generic type, or a type that two packages of one name declare, also needs a line such as var _ = Changed[int]{}. If no object holds it, force the change")
 		case c.named(held) == held && c.named(now) != now:
 			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
 		default:
 			c.enqueue(path, c.named(held), c.named(now), s.inKey)
 		}
 	}
+	if len(unlinked) > 0 {
+		c.warn(s.path, "an older farm has built this version, without the types that it does not use. "+
+			"Calls fail in an object that has got one of them since: %.500s", strings.Join(unlinked, ", "))
+	}
+}
+
+// mayBeUnlinked reports whether the new program can lack a type although its source is the same.
+func (c *comparison) mayBeUnlinked(t schema.Type) bool {
+	isAlwaysLinked := t.Kind == schema.KindStruct && strings.HasPrefix(t.Text, c.linkedPackage)
+	return c.linkedPackage != "" && !isAlwaysLinked
 }
 
 // named returns the named type of an element of schema.Type.Holds.

@@ -17,9 +17,10 @@ import (
 
 // addLinkedTypes adds that file to each of some packages.
 func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files map[string][]byte) error {
+	twins := twinTypes(sources)
 	for _, s := range sources {
-		w := typeLister{index: newIndex(s), prefix: s.runtimeName()}
-		list := w.declaredTypes()
+		w := typeLister{index: newIndex(s), prefix: s.runtimeName(), twins: twins}
+		list := slices.DeleteFunc(w.declaredTypes(), func(name string) bool { return slices.Contains(twins[name], s.Name) })
 		instances, err := p.instances(ctx, &w)
 		if err != nil {
 			return err
@@ -39,11 +40,30 @@ func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files m
 	return nil
 }
 
+// twinTypes finds the types that share both their name and the name of their package. It returns the names of the packages
+// by those of the types. Linking an unused twin would make the stored name of the other one ambiguous, so twins follow
+// the rule for instances.
+func twinTypes(sources []*Source) map[string][]string {
+	seen, twins := map[string]bool{}, map[string][]string{}
+	for _, s := range sources {
+		w := typeLister{index: newIndex(s)}
+		for _, name := range w.declaredTypes() {
+			if seen[s.Name+"."+name] {
+				twins[name] = append(twins[name], s.Name)
+			}
+			seen[s.Name+"."+name] = true
+		}
+	}
+	return twins
+}
+
 // typeLister writes types of a package so that a new file of that package can name them.
 type typeLister struct {
 	index   *index
 	prefix  string   // of names that the package does not use
 	imports []string // each one has the prefix and its index as its name
+
+	twins map[string][]string // see twinTypes
 }
 
 // declaredTypes returns the top-level types that are certainly no constraints.
@@ -80,7 +100,7 @@ func (w *typeLister) isData(x ast.Expr) bool {
 // instances returns the results of instancesIn for a whole package, without those that need a local name.
 func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, err error) {
 	for _, d := range w.index.all {
-		for _, x := range instancesIn(d) {
+		for _, x := range w.instancesIn(d) {
 			paths, err := p.importsByName(ctx, d.file)
 			if err != nil {
 				return nil, err
@@ -96,14 +116,14 @@ func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, 
 	return list, nil
 }
 
-// instancesIn returns the instances of generic types that a declaration expects in an interface, and those in a
+// instancesIn returns the twins and the instances of generic types that a declaration expects in an interface, and those in a
 // declaration such as "var _ Event = Changed[int]{}". It returns none if the declaration has types of its own.
-func instancesIn(d *decl) (list []ast.Expr) {
+func (w *typeLister) instancesIn(d *decl) (list []ast.Expr) {
 	if fn := d.function(); fn != nil && hasTypeParameters(d, fn) {
 		return nil
 	}
 	add := func(x ast.Expr) {
-		if x := withoutStar(x); isInstance(x) {
+		if x := withoutStar(x); isInstance(x) || w.hasNameOfTwin(x) {
 			list = append(list, x)
 		}
 	}
@@ -126,6 +146,14 @@ func instancesIn(d *decl) (list []ast.Expr) {
 		}
 	}
 	return list
+}
+
+func (w *typeLister) hasNameOfTwin(x ast.Expr) bool {
+	if selector, ok := x.(*ast.SelectorExpr); ok {
+		x = selector.Sel
+	}
+	name, ok := x.(*ast.Ident)
+	return ok && w.twins[name.Name] != nil
 }
 
 func hasTypeParameters(d *decl, fn *ast.FuncDecl) bool {

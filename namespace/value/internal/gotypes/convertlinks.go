@@ -19,6 +19,7 @@ type links struct {
 	unit      *openUnit
 	targets   map[location][]*linkTarget // one for each new type
 	mapTypes  map[int]string             // ids of the new types, by the numbers of the old maps
+	rewritten map[int]string             // names of the protobuf fields that get a copy, by the numbers of their old objects
 	hasCopies bool                       // some target is only a part of its old object
 }
 
@@ -58,7 +59,7 @@ func (c *converter) askForLinks() {
 
 // linkedUnit is unit for roots whose types are versions of the types in an old unit.
 func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *codec.TypeTable, header []byte) []byte {
-	c.links = &links{unit: old, targets: map[location][]*linkTarget{}, mapTypes: map[int]string{}}
+	c.links = &links{unit: old, targets: map[location][]*linkTarget{}, mapTypes: map[int]string{}, rewritten: map[int]string{}}
 	for i, root := range roots {
 		if root.from.exists() {
 			c.links.targets[location{object: i}] = []*linkTarget{{from: root.from, to: root.to, count: 1, number: i}}
@@ -68,7 +69,9 @@ func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *co
 		c.objects, c.current, c.out = slices.Clone(roots), 0, c.out[:0]
 		return c.unit(table, header)
 	}
-	if unit := pass(); !c.links.hasCopies {
+	unit := pass()
+	c.warnOfRewritten()
+	if !c.links.hasCopies {
 		return unit
 	}
 	for _, list := range c.links.targets {
@@ -142,7 +145,7 @@ func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget,
 	for depth := range len(r.Steps) + 1 {
 		for _, f := range []codec.Form{codec.FormSingle, codec.FormArray} {
 			for _, t := range c.links.targets[locationOf(r.Object, r.Steps[:depth], f)] {
-				switch steps, found := t.follow(r.Steps[depth:], want); {
+				switch steps, found := c.follow(t, r.Steps[depth:], want); {
 				case found == nil:
 				case found.ID == want.ID:
 					return t, steps
@@ -186,7 +189,7 @@ func (l *links) leadsToElement(r codec.Reference) bool {
 }
 
 // follow returns the new steps and the new type of the value behind some old steps. The type is nil if the target lacks that value.
-func (t *linkTarget) follow(old []int, want *codec.Plan) (steps []int, to *codec.Plan) {
+func (c *converter) follow(t *linkTarget, old []int, want *codec.Plan) (steps []int, to *codec.Plan) {
 	if t.form == codec.FormArray {
 		if len(old) == 0 {
 			return nil, nil
@@ -203,7 +206,7 @@ func (t *linkTarget) follow(old []int, want *codec.Plan) (steps []int, to *codec
 			p, to = p.part(p.desc().Elem, 0), to.Elem
 			continue
 		}
-		at := place{inner: p.placesIn(to)}
+		at := place{inner: c.placesOfFields(p, to)}
 		for ; at.inner != nil && len(old) > 0; old = old[1:] {
 			at, p = at.inner[old[0]], p.part(p.desc().Fields[old[0]].Type, 0)
 		}
@@ -220,6 +223,20 @@ func (t *linkTarget) follow(old []int, want *codec.Plan) (steps []int, to *codec
 		steps, to = append(steps, at.path...), fieldByPath(to, at.path)
 	}
 	return steps, to
+}
+
+// placesOfFields is placesIn that also follows the renamed fields of a protobuf message.
+func (c *converter) placesOfFields(p part, to *codec.Plan) []place {
+	if !c.convertsByNumbers(p, to) {
+		return p.placesIn(to)
+	}
+	places := make([]place, len(p.desc().Fields))
+	for _, f := range c.fieldsOfMessage(p.plan()) {
+		if target := c.targetOf(f, to); f.Number > 0 && target != nil {
+			places[f.Index].path = []int{target.Index}
+		}
+	}
+	return places
 }
 
 // pathsToEmbedded returns the paths to the embedded structs that have a type.
@@ -254,5 +271,21 @@ func (c *converter) warnOfSplit(one, other string) {
 	if c.warn != nil {
 		c.warn("two places that shared their memory now have the types " + codec.DeclaredName(one) + " and " + codec.DeclaredName(other) +
 			", so each gets its own copy: to keep them shared, change both types in the same version")
+	}
+}
+
+// noteRewritten notes the pointer in a field of a message that reaches its new place through the wire format.
+func (c *converter) noteRewritten(v messageValue) {
+	if v.target != nil && c.keepsLinksOf(v.value) && v.value.hasPointee() {
+		c.links.rewritten[v.value.ref().Object] = v.Name
+	}
+}
+
+// warnOfRewritten names each such field whose old value is still the target of another pointer.
+func (c *converter) warnOfRewritten() {
+	for object, name := range c.links.rewritten {
+		if c.warn != nil && len(c.links.targets[location{object: object}]) > 0 {
+			c.warn("the protobuf field " + name + " has changed its shape, so it gets its own copy of a value that it has shared: set the other pointer again")
+		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"farm/namespace/value/internal/valuejson"
 )
 
-// This file converts between two versions of a protobuf message, whose fields match by their numbers. A field that has
+// This file converts between two versions of a protobuf message, whose fields match by name or number. A field that has
 // kept its shape stays a field, with all its sharing. Any other one joins the unknown fields in the wire format, from which
 // the decoder takes what the new version knows (see learnFields).
 
@@ -132,23 +132,47 @@ var oneofWrappers = sync.OnceValue(func() []reflect.Type {
 	})
 })
 
-// targetOf returns the field of a message that receives a stored field, or nil. A field also keeps its value if it has
-// only got a number that was free.
-func (c *converter) targetOf(f codec.MessageField, from, to *codec.Plan) *codec.MessageField {
-	hasNumber := func(number int) func(codec.MessageField) bool {
-		return func(g codec.MessageField) bool { return g.Number == number }
-	}
+// targetOf returns the field of a message that receives a stored field, or nil. A field that keeps its name and its type
+// keeps its value, as in any struct. Each other field follows its number.
+func (c *converter) targetOf(f codec.MessageField, to *codec.Plan) *codec.MessageField {
 	targets := c.fieldsOfMessage(to)
-	i := slices.IndexFunc(targets, hasNumber(f.Number))
+	i := slices.IndexFunc(targets, func(g codec.MessageField) bool { return g.Name == f.Name && keepsFieldType(f.Field.Plan, g.Field.Plan) })
 	if i < 0 {
-		i = slices.IndexFunc(targets, func(g codec.MessageField) bool {
-			return g.Name == f.Name && haveSameShape(f.Field.Plan, g.Field.Plan) && !slices.ContainsFunc(c.fieldsOfMessage(from), hasNumber(g.Number))
-		})
+		i = slices.IndexFunc(targets, func(g codec.MessageField) bool { return g.Number == f.Number })
 	}
 	if i < 0 {
 		return nil
 	}
 	return &targets[i]
+}
+
+// keepsFieldType reports whether two fields have the same shape apart from "optional", and no messages with different names.
+func keepsFieldType(from, to *codec.Plan) bool {
+	from, to = behindPointer(from), behindPointer(to)
+	if !haveSameShape(from, to) {
+		return false
+	}
+	if from.Elem != nil {
+		from, to = behindPointer(from.Elem), behindPointer(to.Elem)
+	}
+	return from.Kind != codec.Struct || haveSameName(from, to)
+}
+
+// checkTarget handles a field whose name and number lead to different fields. The types do not tell whether the author
+// has renumbered the fields or renamed them.
+func (c *converter) checkTarget(v messageValue, from, to *codec.Plan) {
+	keepsTarget := func(f codec.MessageField) bool { return f.Name == v.target.Name && c.targetOf(f, to) == v.target }
+	hasOldNumber := func(g codec.MessageField) bool { return g.Number == v.Number }
+	switch {
+	case v.Name != v.target.Name && slices.ContainsFunc(c.fieldsOfMessage(from), keepsTarget):
+		c.fail("the field %s is gone, and the field %s has taken its number", v.Name, v.target.Name)
+	case v.Number == v.target.Number:
+	case v.undecoded != nil:
+		c.fail("the lazy field %s has another number", v.Name)
+	case c.warn != nil && slices.ContainsFunc(c.fieldsOfMessage(to), hasOldNumber):
+		c.warn("the field " + v.Name + " of " + valuejson.DescribeType(to) + " keeps its value, although another field has taken its number: " +
+			"if values must follow their numbers, use no old name for another number")
+	}
 }
 
 // message writes a part for which convertsByNumbers is true.
@@ -258,8 +282,9 @@ func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, 
 		if !isSet {
 			continue
 		}
-		v.target = c.targetOf(v.MessageField, p.plan(), to)
+		v.target = c.targetOf(v.MessageField, to)
 		if v.target != nil {
+			c.checkTarget(v, p.plan(), to)
 			if other := filled[v.target.Index]; other != "" {
 				c.fail("the fields %s and %s are both set, but belong to one oneof now", other, v.Name)
 			}

@@ -60,6 +60,7 @@ func (c *converter) appendField(b []byte, v messageValue, depth int) []byte {
 	to, count := elementOfField(*target), 0
 	switch {
 	case !v.Repeated:
+		c.noteRewritten(v)
 		b = c.appendElement(b, x, target.ProtoTag, to, depth)
 	case x.isNil():
 	case x.kind() == codec.Map:
@@ -102,7 +103,7 @@ func (c *converter) mapEntry(keyAndValue []part, from, to *codec.Plan, depth int
 		c.fail("a map does not fit %s", valuejson.DescribeType(to))
 	}
 	for _, f := range c.fieldsOfMessage(from) {
-		b = c.appendField(b, messageValue{MessageField: f, target: c.targetOf(f, from, to), value: keyAndValue[f.Index]}, depth+1)
+		b = c.appendField(b, messageValue{MessageField: f, target: c.targetOf(f, to), value: keyAndValue[f.Index]}, depth+1)
 	}
 	return b
 }

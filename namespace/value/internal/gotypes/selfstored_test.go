@@ -1,11 +1,13 @@
 package gotypes
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/namespace/value/internal/codec"
 )
@@ -66,6 +68,7 @@ func (r flatRate) price() int { return int(r) }
 type cachedOrder struct {
 	ID    string
 	Rule  pricing `json:"-"`
+	Made  time.Time
 	cents int
 }
 
@@ -110,6 +113,24 @@ func TestWarningOfAMethodWithoutTheTag(t *testing.T) {
 	for way, got := range map[string]string{"argument": ofArgument, "variable": ofVariable, "field": warningsOf(t, anyField{adder{}}, nil)} {
 		if !strings.Contains(got, "keeps only what the method MarshalBinary writes") {
 			t.Errorf("%s: the warning is %q", way, got)
+		}
+	}
+}
+
+// The seventh release sends each argument in the form of a declared variable, and reads no mixed form.
+func TestFormsMixOnlyToSaveAField(t *testing.T) {
+	type batch[T any] struct {
+		orders map[string][]*cachedOrder
+		Other  T
+	}
+	for cents, wantMixed := range map[int]bool{0: false, 1999: true} {
+		orders := map[string][]*cachedOrder{"a": {nil, {ID: "a", Made: time.Now(), cents: cents}}}
+		for _, v := range []any{batch[adder]{orders, newAdder(2)}, batch[anchored]{orders, anchored{}}} {
+			released, _ := Exact.EncodeAndWarn(reflect.ValueOf(v), func(string) {})
+			got, err := Exact.Encode(reflect.ValueOf(v))
+			if isMixed := !bytes.Equal(got, released); err != nil || isMixed != wantMixed {
+				t.Errorf("%T with %d cents: mixed is %v, and the error is %v", v, cents, isMixed, err)
+			}
 		}
 	}
 }

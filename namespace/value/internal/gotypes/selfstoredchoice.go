@@ -11,6 +11,9 @@ import (
 // A MarshalBinary without the tag `farm:"binary"` may have been written for another purpose, such as a cache, and may
 // lack fields. A variable needs one form for all values of its type. An argument or a result does not, so it uses such a
 // method only if its fields cannot travel.
+//
+// Programs and clients of the seventh release read a value in which all such types use their methods, or in which no type
+// stores itself. So a value mixes the two forms only if the methods would lose a field.
 
 // storesItselfUnasked reports whether a plan uses a MarshalBinary for which no tag asks.
 func storesItselfUnasked(pl *codec.Plan) bool {
@@ -37,6 +40,26 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 	if !v.IsValid() || !slices.ContainsFunc(Exact.sentPlan(codec.PlanOfReflect(v.Type())).SingleTable().Plans, storesItselfUnasked) {
 		return Exact.encode(v, Exact.sentPlan)
 	}
+	data, chosen, err := encodeMostByFields(v)
+	if err != nil || len(chosen) == 0 {
+		return data, err
+	}
+	sent := planByFields(codec.PlanOfReflect(v.Type()), func(pl *codec.Plan) bool { return slices.Contains(chosen, pl.Type) })
+	if !slices.ContainsFunc(sent.SingleTable().Plans, codec.StoresItself) {
+		return data, nil
+	}
+	byMethods, refusal := Exact.encode(v, Exact.sentPlan)
+	arrived := reflect.New(v.Type()).Elem()
+	isReadable := refusal == nil && Exact.Decode(codec.Codec{}, byMethods, 0, codec.Root{Value: arrived}) == nil
+	search := lossSearch{chosen: chosen, seen: map[visit]bool{}}
+	if isReadable && !search.losesField(sent, v, arrived) {
+		return byMethods, nil
+	}
+	return data, nil
+}
+
+// encodeMostByFields uses the fields of each type whose values allow that. It also returns those types.
+func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, err error) {
 	encode := func(isChosen func(*codec.Plan) bool) ([]byte, error) {
 		var sent map[*codec.Plan]*codec.Plan
 		return Exact.encode(v, func(pl *codec.Plan) *codec.Plan {
@@ -44,29 +67,83 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 		})
 	}
 	var candidates []reflect.Type // the outer ones first
-	data, err := encode(func(pl *codec.Plan) bool {
+	data, err = encode(func(pl *codec.Plan) bool {
 		if !slices.Contains(candidates, pl.Type) {
 			candidates = append(candidates, pl.Type)
 		}
 		return true
 	})
 	if _, refused := errors.AsType[*codec.UnserializableError](err); !refused {
-		return data, err
+		return data, candidates, err
 	}
 	data, err = Exact.encode(v, Exact.sentPlan)
 	if len(candidates) == 1 {
-		return data, err
+		return data, nil, err
 	}
-	chosen := map[reflect.Type]bool{} // a bitmap that needs its methods must not cost the order beside it any field
-	for _, rt := range candidates {
-		chosen[rt] = true
-		if better, refusal := encode(func(pl *codec.Plan) bool { return chosen[pl.Type] }); refusal == nil {
-			data, err = better, nil
-		} else {
-			chosen[rt] = false
+	for _, rt := range candidates { // a bitmap that needs its methods must not cost the order beside it any field
+		better, refusal := encode(func(pl *codec.Plan) bool { return pl.Type == rt || slices.Contains(chosen, pl.Type) })
+		if refusal == nil {
+			data, chosen, err = better, append(chosen, rt), nil
 		}
 	}
-	return data, err
+	return data, chosen, err
+}
+
+// lossSearch compares a value with what its MarshalBinary methods deliver.
+type lossSearch struct {
+	chosen []reflect.Type // could travel by their fields instead
+	seen   map[visit]bool
+}
+
+// losesField reports whether a filled field arrives as zero. Other differences are no proof of a loss, because a time or
+// a decimal has several forms.
+func (s lossSearch) losesField(pl *codec.Plan, sent, arrived reflect.Value) bool {
+	if !arrived.IsValid() {
+		return false
+	}
+	switch pl.Kind {
+	case codec.Struct:
+		return !codec.IsLibrary(pl.Pkg) && s.losesFieldOfStruct(pl, sent, arrived)
+	case codec.Pointer, codec.Slice, codec.Map:
+		at := visit{sent.Pointer(), pl.Type}
+		if sent.IsNil() || s.seen[at] {
+			return false
+		}
+		s.seen[at] = true
+	}
+	switch pl.Kind {
+	case codec.Pointer:
+		return s.losesField(pl.Elem, sent.Elem(), arrived.Elem())
+	case codec.Slice, codec.Array:
+		for i := range min(sent.Len(), arrived.Len()) {
+			if s.losesField(pl.Elem, sent.Index(i), arrived.Index(i)) {
+				return true
+			}
+		}
+	case codec.Map:
+		for key, element := range sent.Seq2() {
+			if s.losesField(pl.Elem, element, arrived.MapIndex(key)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (s lossSearch) losesFieldOfStruct(pl *codec.Plan, sent, arrived reflect.Value) bool {
+	fieldsAreData := pl.Name == "" || isUsersPackage(pl.Type.PkgPath()) || slices.Contains(s.chosen, pl.Type)
+	return slices.ContainsFunc(pl.Fields, func(f codec.Field) bool {
+		was, is := sent.FieldByName(f.Name), arrived.FieldByName(f.Name)
+		isLost := fieldsAreData && is.IsValid() && is.IsZero() && isFilled(was)
+		return isLost || s.losesField(f.Plan, was, is)
+	})
+}
+
+func isFilled(v reflect.Value) bool {
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		return v.Len() > 0
+	}
+	return !v.IsZero()
 }
 
 // decodeSelfStored is Mode.decode for a variable whose type can contain types that store themselves. The values of

@@ -73,15 +73,12 @@ func isEnum(rt reflect.Type) bool {
 	return is
 }
 
-// writesItsText reports whether a string type leaves a sample as it is, or refuses it as an unknown name. A method that encodes,
-// masks, trims or folds its text changes the sample.
+// writesItsText reports whether a string type leaves a sample as it is. A method that encodes, masks, trims or folds its
+// text changes the sample. A method that refuses the sample may translate the texts that it knows, such as "p" to "paid".
 func writesItsText(rt reflect.Type) bool {
 	const sample = " Sample text_1"
 	j, err := jsonOfSample(rt, sample)
-	if err != nil { // a MarshalJSON can also fail because it writes its text as a number or as raw JSON
-		return !reflect.PointerTo(rt).Implements(valuejson.MethodTypes["MarshalJSON"])
-	}
-	return string(j) == `"`+sample+`"`
+	return err == nil && string(j) == `"`+sample+`"`
 }
 
 // writesNames reports whether an integer type writes names. Amounts such as "12.00", "$0" and "EUR 0,00" are no names.

@@ -93,8 +93,8 @@ func describe(m proto.Message) *schema.Description {
 }
 
 // judge carries a message to the new code and back again, which must also keep the fields that the new code lacks.
-func judge(carry way, old, now proto.Message, mustFail bool) error {
-	got, err := carry(byWire(old, old), now) // the wire leaves lazy fields undecoded
+func judge(carry way, old, want proto.Message, mustFail bool) error {
+	got, err := carry(byWire(old, old), want) // the wire leaves lazy fields undecoded
 	switch {
 	case mustFail && err == nil:
 		return fmt.Errorf("no error, but %v", got)
@@ -107,7 +107,6 @@ func judge(carry way, old, now proto.Message, mustFail bool) error {
 	if err != nil || !proto.Equal(back, old) {
 		return errors.Join(err, fmt.Errorf("the old code reads %v, want %v", back, old))
 	}
-	want := byWire(old, now)
 	got.ProtoReflect().SetUnknown(nil) // they can be packed or not
 	want.ProtoReflect().SetUnknown(nil)
 	if !proto.Equal(got, want) || !proto.Equal(byWire(got, got), want) {
@@ -120,6 +119,7 @@ func main() {
 	for _, line := range strings.Split(strings.TrimSpace(string(must(os.ReadFile("testdata/messages/edits.txt")))), "\n")[1:] {
 		columns := append(strings.Split(line, " | "), "")
 		name, text, refusal := columns[0], columns[3], columns[4]
+		refusal, byName := strings.CutPrefix(refusal, "by name")
 		for _, packages := range [][2]string{{"open1", "open2"}, {"opaque1", "opaque2"}, {"open1", "opaque2"}} {
 			old, now := empty(packages[0], name), empty(packages[1], name)
 			must(0, prototext.Unmarshal([]byte(text), old))
@@ -127,8 +127,12 @@ func main() {
 			if !strings.Contains(got, refusal) || (got == "") != (refusal == "") {
 				fmt.Printf("%s %v: the check says %q, want %q\n", name, packages, got, refusal)
 			}
+			want := byWire(old, now)
+			if byName {
+				must(0, prototext.Unmarshal([]byte(text), want))
+			}
 			for wayName, carry := range ways {
-				if err := judge(carry, old, now, refusal != ""); err != nil {
+				if err := judge(carry, old, want, refusal != ""); err != nil {
 					fmt.Printf("%s %v as %s: %v\n", name, packages, wayName, err)
 				}
 			}
