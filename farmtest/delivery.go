@@ -16,6 +16,7 @@ const maxAtOnce = 100_000
 type delivery struct {
 	Message
 	sender    string
+	attempts  uint32
 	start     time.Time
 	deadline  time.Time // zero if it has none
 	timer     string

@@ -1,7 +1,6 @@
 package farmtest
 
 import (
-	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,12 +19,14 @@ import (
 //	order := farmtest.Object[Order](f, "order-1")
 //
 // A method that returns an error changes nothing. The test fails if no caller or reply hears that error, and if a method panics.
+// It also fails if a farm could not store a field, or would refuse the address or the arguments of a message.
+// Each call finds the fields as a new process would, so those with the tag `farm:"-"` are zero.
 // Messages follow their start times, deadlines, retries, IDs, unique keys and dependencies, but no backoffs or limits.
 // A Farm is not safe for concurrent use.
 type Farm struct {
 	t       testing.TB
-	structs map[string]reflect.Type // by name
-	objects map[string]any          // pointers, by namespace
+	structs map[string]*host.TestObject // zero values, by name
+	objects map[string]*host.TestObject // by namespace
 	paused  map[string]bool
 	now     time.Time
 	waiting []*delivery          // by their start, and then as they were sent
@@ -37,14 +38,16 @@ type Farm struct {
 // other types and all other subtasks keep waiting.
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
-	f := &Farm{t: t, structs: map[string]reflect.Type{}, objects: map[string]any{}, paused: map[string]bool{}, now: time.Now(),
-		usedIDs: map[string]bool{}, periods: map[string]time.Time{}}
+	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
+		paused: map[string]bool{}, usedIDs: map[string]bool{}, periods: map[string]time.Time{}}
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
 			t.Fatalf("farmtest: the receiver %#v is no value like &Order{}", receiver)
 		}
-		f.structs[v.Type().Name()] = v.Type()
+		zero, err := host.NewTestObject(v.Type())
+		f.must(err)
+		f.structs[v.Type().Name()] = zero
 	}
 	return f
 }
@@ -52,9 +55,12 @@ func New(t testing.TB, receivers ...any) *Farm {
 // Object returns the object in a namespace, or nil if no call has created it or if it has been removed.
 func Object[T any](f *Farm, namespace string) *T {
 	f.t.Helper()
-	found, exists := f.objects[namespace]
+	if f.objects[namespace] == nil {
+		return nil
+	}
+	found := f.objects[namespace].Pointer()
 	object, fits := found.(*T)
-	if exists && !fits {
+	if !fits {
 		f.t.Fatalf("farmtest: namespace %s has a %T, not a %T", namespace, found, object)
 	}
 	return object
@@ -65,13 +71,13 @@ func Object[T any](f *Farm, namespace string) *T {
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
 	name, err := host.NameOf(method)
-	if err != nil {
-		f.t.Fatalf("farmtest: %v", err)
-	}
+	f.must(err)
+	f.must(checkNamespace(namespace))
 	if f.structOf(name) == nil {
 		f.t.Fatalf("farmtest: give New the receiver of %s", name)
 	}
-	v, err := f.run(&delivery{Message: Message{Task: farm.Task{Namespace: namespace, Call: name}, Arguments: args}})
+	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
+	v, err := f.run(&delivery{Message: Message{Task: task, Arguments: args}})
 	if v.IsValid() {
 		result = v.Interface()
 	}
@@ -99,29 +105,40 @@ func (f *Farm) Waiting() []Message {
 }
 
 // structOf returns the receiver of a method, or nil if the farm does not know it.
-func (f *Farm) structOf(method string) reflect.Type {
+func (f *Farm) structOf(method string) *host.TestObject {
 	name, _, _ := strings.Cut(method, ".")
 	return f.structs[name]
+}
+
+// objectFor returns the receiver of a call. A new object exists only once a call has succeeded.
+func (f *Farm) objectFor(d *delivery) *host.TestObject {
+	f.t.Helper()
+	zero, object := f.structOf(d.Call), f.objects[d.Namespace]
+	if object == nil {
+		return zero.Another()
+	}
+	if reflect.TypeOf(object.Pointer()) != reflect.TypeOf(zero.Pointer()) {
+		f.t.Fatalf("farmtest: %s cannot run in namespace %s, which has a %T", d.Call, d.Namespace, object.Pointer())
+	}
+	return object
 }
 
 // run makes one attempt of a call, and commits it if it succeeds.
 func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 	f.t.Helper()
-	object, exists := f.objects[d.Namespace]
-	if !exists {
-		object = reflect.New(f.structOf(d.Call)).Interface()
-	}
-	restore := host.SaveFields(object)
+	object := f.objectFor(d)
+	f.must(object.Store()) // the test can have changed the fields
+	d.attempts++
+	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: d.Args}
 	call := host.TestCall{Method: d.Call, Inputs: d.Inputs, Arguments: d.Arguments, RepliesTo: d.repliesTo}
-	recording := record(d.Namespace, func() { result, err = call.Run(object) })
+	record(r, func() { result, err = call.Run(object.Pointer()) })
 	if err == nil {
+		f.must(f.checkSent(d, r))
+		f.must(object.Store())
 		f.objects[d.Namespace] = object
-		f.commit(d, recording)
-		return result, nil
+		f.commit(d, r)
 	}
-	if problem := restore(); problem != nil {
-		f.t.Fatalf("farmtest: cannot restore the fields of %s after an error: %v", d.Namespace, errors.Join(problem, err))
-	}
+	f.must(object.Load())
 	return result, err
 }
 

@@ -38,7 +38,9 @@ type Message struct {
 // Run calls a function as if it were a method in the namespace, and returns its effects. These include the effects of the
 // goroutines that the function starts. On a farm, they happen only if the method succeeds.
 func Run(namespace string, call func()) Effects {
-	sent, removed := record(namespace, call).Contents()
+	r := &host.Recording{Namespace: namespace}
+	record(r, call)
+	sent, removed := r.Contents()
 	effects := Effects{Removed: removed}
 	for _, s := range sent {
 		effects.Messages = append(effects.Messages, messageOf(s))
@@ -46,14 +48,12 @@ func Run(namespace string, call func()) Effects {
 	return effects
 }
 
-func record(namespace string, call func()) *host.Recording {
-	r := &host.Recording{Namespace: namespace}
+func record(r *host.Recording, call func()) {
 	defer setLabels(labels())
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", namespace)))
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", r.Namespace)))
 	recordings.Store(labels(), r)
 	defer recordings.Delete(labels())
 	call()
-	return r
 }
 
 func messageOf(s host.Sent) Message {

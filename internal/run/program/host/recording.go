@@ -19,6 +19,10 @@ import (
 // Recording has what a method has done in a test, apart from changing its fields.
 type Recording struct {
 	Namespace string
+	// These fields describe the task. They are zero unless a farmtest.Farm makes the call.
+	Task    string
+	Attempt uint32
+	Args    map[string]string
 
 	mu      sync.Mutex // the method can have goroutines
 	sent    []Sent
@@ -54,6 +58,9 @@ func TestRecording() *Recording {
 }
 
 var lastTestID atomic.Uint64
+
+// NewTestID returns the ID for a task in a test.
+func NewTestID() string { return fmt.Sprint("test/", lastTestID.Add(1)) }
 
 // Submit records a task.
 func (r *Recording) Submit(description any) (string, error) {
@@ -97,7 +104,7 @@ func (r *Recording) add(s Sent) (string, error) {
 	if err := json.Unmarshal(s.Description, &chosen); err != nil {
 		return "", err
 	}
-	s.ID = cmp.Or(chosen.ID, fmt.Sprint("test/", lastTestID.Add(1)))
+	s.ID = cmp.Or(chosen.ID, NewTestID())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sent = append(r.sent, s)

@@ -51,7 +51,7 @@ func setReply(reply reflect.Value, end protocol.RequestEnd, result protocol.Depe
 	case len(result.Encoded) == 0:
 		return fmt.Errorf("the request %s has succeeded without a result: take a farm.Reply[struct{}]", end.Request)
 	default:
-		if err := value.Exact.Decode(value.Codec{}, result.Encoded, 0, value.Root{Value: to}); err != nil {
+		if err := value.Exact.DecodeAndWarn(value.Codec{}, result.Encoded, 0, value.Root{Value: to}, warnOfType); err != nil {
 			return fmt.Errorf("the result of the request %s: %w", end.Request, err)
 		}
 	}

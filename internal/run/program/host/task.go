@@ -32,11 +32,14 @@ type Task struct {
 // errNoTask is the error for a process that no worker has started, and for a goroutine that outlasts its call.
 var errNoTask = errors.New("no task is running")
 
-// Current returns the running task. It returns an empty task if no worker has started the process. It panics between
+// Current returns the running task. Without a worker, that is the call in a unit test, or an empty task. It panics between
 // calls, because an answer would be wrong for the later tasks of the process. function names the caller.
 func Current(function string) *Task {
 	if t := current.Load(); t != nil {
 		return t
+	}
+	if r := TestRecording(); r != nil {
+		return &Task{Request: &protocol.Request{Task: r.Task, Attempt: r.Attempt, Args: r.Args}}
 	}
 	if worker == nil {
 		return &Task{Request: &protocol.Request{}}

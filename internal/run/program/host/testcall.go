@@ -32,21 +32,26 @@ func (o *TestOutcome) SetResult(result reflect.Value) (err error) {
 	return withoutCellAdvice(err)
 }
 
-// Run calls the method on the value to which receiver points, with the arguments that a worker would give it. It returns
-// the method's own error, and its result if it has one.
-func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
+// Check returns an error if Run could not call the method.
+func (t TestCall) Check(receiver any) error {
+	_, err := t.prepare(receiver)
+	return err
+}
+
+// prepare returns the caller of the method, with its arguments.
+func (t TestCall) prepare(receiver any) (*caller, error) {
 	v := reflect.ValueOf(receiver)
 	if v.Kind() != reflect.Pointer || v.IsNil() {
-		return result, fmt.Errorf("the receiver of %s must be a pointer to a struct, not %T", t.Method, receiver)
+		return nil, fmt.Errorf("the receiver of %s must be a pointer to a struct, not %T", t.Method, receiver)
 	}
 	name, isOwn := strings.CutPrefix(t.Method, v.Type().Elem().Name()+".")
 	method := v.MethodByName(name)
 	if !isOwn || !method.IsValid() {
-		return result, fmt.Errorf("%q is not a method of %T", t.Method, receiver)
+		return nil, fmt.Errorf("%q is not a method of %T", t.Method, receiver)
 	}
 	encoded, err := encodeArguments(t.Arguments)
 	if err != nil {
-		return result, err
+		return nil, err
 	}
 	req := &protocol.Request{Call: t.Method, Strict: true, Inputs: toBytes(t.Inputs)}
 	req.Method = &protocol.Method{Arguments: encoded, RepliesTo: t.RepliesTo.RequestEnd}
@@ -56,14 +61,24 @@ func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
 		err = c.setMethodArgs(req)
 	}
 	if err != nil {
-		return result, fmt.Errorf("the arguments do not fit %s: %w", t.Method, err)
+		return nil, fmt.Errorf("the arguments do not fit %s: %w", t.Method, err)
+	}
+	return c, nil
+}
+
+// Run calls the method on the value to which receiver points, with the arguments that a worker would give it. It returns
+// the method's own error, and its result if it has one.
+func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
+	c, err := t.prepare(receiver)
+	if err != nil {
+		return result, err
 	}
 	if c.context.IsValid() {
 		c.context.Set(reflect.ValueOf(context.Background()))
 	}
-	invoke := method.Call
-	if method.Type().IsVariadic() {
-		invoke = method.CallSlice
+	invoke := c.function.Call
+	if c.function.Type().IsVariadic() {
+		invoke = c.function.CallSlice
 	}
 	out := invoke(c.all)
 	if len(out) > c.values && !out[c.values].IsNil() {
@@ -73,18 +88,4 @@ func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
 		result = out[0]
 	}
 	return result, nil
-}
-
-// SaveFields returns a function that gives the struct behind a pointer its present fields again. That function fails if the
-// fields cannot travel like an argument.
-func SaveFields(receiver any) (restore func() error) {
-	v := reflect.ValueOf(receiver).Elem()
-	saved, err := value.Exact.Encode(v)
-	return func() error {
-		if err != nil {
-			return withoutCellAdvice(err)
-		}
-		v.SetZero()
-		return value.Exact.Decode(value.Codec{}, saved, 0, value.Root{Value: v})
-	}
 }

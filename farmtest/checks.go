@@ -1,0 +1,62 @@
+package farmtest
+
+import (
+	"fmt"
+	"strings"
+
+	"farm/internal/run/program/host"
+	"farm/internal/work/names"
+)
+
+// This file finds the mistakes for which a farm fails the sender of a message. They end the test, because the code under test
+// could take a returned error for an answer.
+
+// maxSent is taskopts.MaxSubmissions, whose package is no part of programs.
+const maxSent = 500
+
+// must ends the test after an error.
+func (f *Farm) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatalf("farmtest: %v", err)
+	}
+}
+
+func checkNamespace(name string) error { return names.Name.Check("namespace name", name) }
+
+// checkSent returns an error if a farm would refuse the messages of a call.
+func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
+	sent, _ := r.Contents()
+	count := len(sent)
+	for _, s := range sent {
+		if err := f.checkMessage(messageOf(s)); err != nil {
+			return fmt.Errorf("a farm would refuse a message of %s in %s: %w", call.Call, call.Namespace, err)
+		}
+		if s.Reply == nil {
+			continue
+		}
+		count++
+		if method := s.Reply.Method.(string); f.structOf(method) != f.structOf(call.Call) {
+			return fmt.Errorf("a reply goes to its sender, but %s is no method of the struct that has %s", method, call.Call)
+		}
+	}
+	if count > maxSent {
+		return fmt.Errorf("%s sends %d messages and replies; the limit is %d", call.Call, count, maxSent)
+	}
+	return nil
+}
+
+// checkMessage checks the address of a message to a method, and its arguments if the farm knows the receiver.
+func (f *Farm) checkMessage(m Message) error {
+	if !strings.Contains(m.Call, ".") {
+		return nil
+	}
+	if err := checkNamespace(m.Namespace); err != nil {
+		return err
+	}
+	zero := f.structOf(m.Call)
+	if zero == nil {
+		return nil
+	}
+	return host.TestCall{Method: m.Call, Inputs: m.Inputs, Arguments: m.Arguments}.Check(zero.Pointer())
+}
