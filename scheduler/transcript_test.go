@@ -71,6 +71,8 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	parts                               show the chunks, and those without references
 //	files                               show the bytes of files, and the spares
 //	reload                              load the state again from its records
+//
+// transcript_objects_test.go has the commands for deployments and methods.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -234,11 +236,15 @@ func (p *player) do() (out []string) {
 		return append(out, p.s.take()...)
 	case "speculate", "seconds", "save", "tallies":
 		return p.speculation()
+	case "versions":
+		return p.versions()
+	case "explain":
+		return p.explain()
 	case "reload":
 		p.s = mustLoad(p.s.settled())
 		return nil
 	}
-	r := p.s.Step(p.command())
+	r := p.s.Step(p.withToken(p.command()))
 	answer := r.Code.String()
 	if r.Detail != "" {
 		answer += ": " + r.Detail
@@ -251,6 +257,9 @@ func (p *player) command() Command {
 	name := ""
 	if len(f.words) > 1 {
 		name = f.words[1]
+	}
+	if c := p.objectCommand(name); c != nil {
+		return c
 	}
 	inc := uint64(1)
 	if w := p.s.Worker(name); w != nil {
@@ -309,7 +318,7 @@ func (p *player) command() Command {
 	case "queue":
 		return p.setQueue(name)
 	case "retry":
-		return &Retry{ID: name}
+		return &Retry{ID: name, Selected: f.has("selected")}
 	case "discard":
 		return &RemoveTask{ID: name}
 	case "level":
@@ -456,6 +465,7 @@ func (p *player) complete(id string) Command {
 		c.Status, c.Wait = Snoozed, f.number("snooze", 0)*second
 	}
 	p.addAccess(c)
+	p.addMessages(c)
 	for _, w := range f.list("submits") {
 		child, ns, _ := strings.Cut(w, ":")
 		child, job, _ := strings.Cut(child, "@")

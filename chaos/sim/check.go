@@ -47,6 +47,7 @@ type checker struct {
 	health          map[string]*expectedHealth // by worker
 	rests           map[workerJob]*expectedRest
 	reports         int // accepted reports from the level SickWorkers on
+	expectedObjects
 }
 
 // attemptID identifies an attempt on a worker.
@@ -84,6 +85,8 @@ type expectedTask struct {
 	expectedSharing
 	expectedSetbacks
 	expectedRace
+	call   *expectedCall    // nil unless it calls a method
+	pool   *expectedService // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
 }
@@ -125,7 +128,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}}
+		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}, expectedObjects: newExpectedObjects()}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -195,11 +198,16 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.enqueueDue()
 	c.followEffects(nil, scheduler.Result{}, c.state.Effects())
 	c.checkRests()
-	for _, cmd := range cmds {
+	for _, sent := range cmds {
+		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
-		r := c.state.Step(cmd)
+		r := c.state.Step(sent)
 		c.results = appendResult(c.results, &r)
+		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
+		if x, ok := cmd.(*scheduler.Submit); ok && r.Code == scheduler.OK {
+			c.followClient(x, isFront)
+		}
 		c.followEffects(cmd, r, c.state.Effects())
 		c.checkDuplicate(cmd, r)
 		c.checkRests()
@@ -209,6 +217,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		}
 	}
 	c.checkBusySlots()
+	c.checkFreeSlots()
 	c.checkOverdue()
 	c.checkSharers()
 	c.checkHeld()
@@ -256,6 +265,8 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 	case *scheduler.LimitJob:
 		text += fmt.Sprintf(" %s: %d", x.ID, x.Concurrency)
 	case *scheduler.Retry:
+		text += " " + x.ID
+	case *scheduler.PurgeTask:
 		text += " " + x.ID
 	case *scheduler.WorkerSlots:
 		text += fmt.Sprintf(" %s/%d: %d", x.Worker, x.Incarnation, x.Slots)
@@ -362,6 +373,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 				return
 			}
 			c.checkAdvanceReport(c.tasks[x.Task], x)
+			c.followMethod(c.tasks[x.Task], x)
 			c.followHealth(c.tasks[x.Task], x, b.failed)
 			c.followRest(c.tasks[x.Task], x, b.failed)
 		}
@@ -485,7 +497,12 @@ func (c *checker) checkSuspects(worker string) {
 // worker.
 func (c *checker) checkLosses(b priorState, guess bool, what string) {
 	charged, started, suspects := 0, 0, 0
+	slots, pools := int(b.slots), map[*expectedService]bool{}
 	for _, a := range b.attempts {
+		if pool := c.tasks[a.task].pool; pool != nil && !pools[pool] {
+			pools[pool] = true
+			slots += pool.slots
+		}
 		t := c.state.Task(a.task)
 		now := uint32(0)
 		if t != nil {
@@ -524,8 +541,8 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 	}
 	c.w.stats.Losses += charged
 	// A worker can have started more attempts than it has slots now.
-	if guess && charged > max(int(b.slots), started) {
-		c.w.fail("blame", "%s: %d attempts count as lost, but the worker has %d slots", what, charged, b.slots)
+	if guess && charged > max(slots, started) {
+		c.w.fail("blame", "%s: %d attempts count as lost, but the worker has %d slots", what, charged, slots)
 	}
 }
 
@@ -636,6 +653,7 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 			c.jobEnded(e.Job)
 		}
 	}
+	c.checkCancellations()
 	c.checkPassing(effects)
 	c.checkMoney()
 	for _, x := range c.changes { // at the end, because tasks without a worker can follow in the same step
@@ -676,6 +694,7 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
 	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true
 	k.expectedRace = expectedRace{}
+	k.pool = c.poolFor(k)
 	c.checkWorker(k, e.Worker)
 	c.checkAvoidance(k, e.Task, e.Worker)
 	c.checkProbe(k, e.Task, e.Worker)
@@ -690,6 +709,9 @@ func (c *checker) checkBusySlots() {
 	}
 	loads := map[string]*load{}
 	for _, k := range c.tasks { // the order does not matter
+		if k.pool != nil {
+			continue
+		}
 		for _, a := range k.attempts() {
 			l := loads[a.worker]
 			if l == nil {
@@ -737,6 +759,10 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	c.w.stats.Tasks++
 	if t.State == scheduler.Succeeded {
 		c.applySuccess(k)
+		c.followObjectChange(k, t)
+	}
+	if k.call != nil {
+		c.callEnded(k, t)
 	}
 	j := c.jobs[k.job]
 	if j != nil {
@@ -811,7 +837,11 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	version, money := d.version(), moneyIn(d.items)
-	switch k.kind {
+	kind := k.kind
+	if k.work.op == opClose {
+		kind = scheduler.Drop
+	}
+	switch kind {
 	case scheduler.Drop:
 		c.namespaces[k.namespace] = &expectedNamespace{lastPosition: d.lastPosition}
 	case scheduler.Patch:
@@ -884,6 +914,7 @@ func (c *checker) jobEnded(x *scheduler.Job) {
 
 // checkAnswer checks an answer that a client received.
 func (c *checker) checkAnswer(cmd scheduler.Command, r scheduler.Result) {
+	cmd, _ = withoutToken(cmd)
 	x, ok := cmd.(*scheduler.Submit)
 	if !ok || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 		return
@@ -946,7 +977,7 @@ func (c *checker) allEnded() bool {
 	return true
 }
 
-// cleanUp cancels open jobs, resumes queues, pauses schedules and ends drains, once a second
+// cleanUp cancels open jobs, resumes queues, pauses schedules, removes parked requests and ends drains, once a second
 // until the end of the history. Late requests can make this necessary again.
 func (c *checker) cleanUp() {
 	c.w.after(time.Second, c.cleanUp)
@@ -958,6 +989,7 @@ func (c *checker) cleanUp() {
 	c.resumeQueues()
 	c.pauseSchedules()
 	c.changeAwaited()
+	c.removeParkedRequests()
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {
@@ -1010,6 +1042,7 @@ func (c *checker) compareNodes() {
 	c.checkRemovals()
 	for _, n := range c.w.nodes {
 		n.machine.View(func(s *scheduler.State) {
+			c.compareDeployments(s)
 			for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
 				t := s.Task(id)
 				if t == nil {

@@ -33,8 +33,10 @@ func (w *world) inject(e *Event) {
 			if e.Op == opCommit {
 				return w.commitCommand(e)
 			}
-			return e.submitCommand(w.checker.version(e.NS))
+			return e.withToken(e.submitCommand(w.checker.version(e.NS)))
 		})
+	case doDeploy, doRollback, doUndeploy, doToken, doCall, doOperate:
+		w.injectForObjects(e)
 	case doSchedule:
 		w.request("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick

@@ -7,6 +7,9 @@
 //	make sim SECONDS=60 SEED=1
 //	go run ./chaos/sim/simulate chaos/sim/testdata/held-not-begun.txt
 //
+// There are two kinds of histories. Draw generates tasks, jobs and transactions. DrawObjects generates the calls of
+// deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
+//
 // # Real code and models
 //
 // These parts are the code that nodes run: the scheduler, fsm.Machine with its state files
@@ -73,7 +76,7 @@
 //	unique    one task at a time holds a unique key, a duplicate names that task, and a timer passes its key on
 //	job       each result is folded once, and a job ends when all its tasks have ended
 //	slots     no worker has more attempts than its slots allow, and farm counts the busy
-//	          slots correctly
+//	          slots correctly; no call waits while its deployment has a free slot
 //	drain     a draining worker receives no tasks, also after a restart; a stopped one never returns
 //	labels    a worker has all labels and handlers that its tasks need, and workers with
 //	          handlers receive no cells
@@ -85,6 +88,14 @@
 //	after     a task starts when its dependencies permit it, and fails because of them only
 //	          if they can no longer permit it
 //	tick      a schedule submits one task for each time, and not too early
+//	version   each accepted call has run the present program of its deployment, and a method that it serves; the
+//	          patterns of a service switch together, and a wider pattern keeps its versions
+//	outside   a call that can use the network never starts on changes that have not committed
+//	timer     a replacement or a removal ends exactly the timers, replies and calls that it must, and no retry brings
+//	          back a named timer or a reply; a removal or a restore names the timers that it leaves
+//	reply     a reply is told how its request has ended; that request stays until then, and never runs again
+//	answer    the role call only calls methods, and no selection retries its calls; a failed call is parked unless
+//	          its error is the answer to a waiting caller or to a reply
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
 //	          same hash at the same entry, whatever the batches, crashes and snapshots
 //	disk      a node starts again after a crash, and its log reaches back to its state

@@ -26,7 +26,7 @@ func mustMarshal(o *api.Outcome) []byte {
 // enlarge turns the result of some reports into a large one, if the feature level permits it.
 // The task ID decides which.
 func (k *worker) enlarge(r *api.Complete) {
-	if hashOf("large "+r.Task)%4 > 0 || k.w.checker.state.Level < scheduler.LargeResults {
+	if hashOf("large "+r.Task)%4 > 0 || r.Outcome.Error != nil || k.w.checker.state.Level < scheduler.LargeResults {
 		return
 	}
 	own := mustMarshal(r.Outcome)
@@ -95,6 +95,9 @@ func (c *checker) checkChunks() {
 				c.w.fail("chunks", "a chunk of the result of task %s is missing", id)
 			}
 		}
+	}
+	if c.w.plan.Objects { // programs have chunks too, and stay for a while after their last use
+		return
 	}
 	stored := 0
 	c.records.Scan("p/", "", func(string, []byte) bool { stored++; return true })

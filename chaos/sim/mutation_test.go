@@ -27,6 +27,9 @@ type mutation struct {
 
 type edit mutate.Edit
 
+// objectSeeds precedes the seed in mutation.begin if the histories have objects.
+const objectSeeds = "objects "
+
 // mutations contains all faults. The tests run only those marked quick, unless -mutations is
 // set.
 var mutations = []mutation{
@@ -575,6 +578,106 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"a restart wakes blocked tasks", false, []edit{{"scheduler/transaction.go",
 		`uint64(x.Conflicts)), x.Blocked)`,
 		`uint64(x.Conflicts)), false)`}}, []string{"replicas", "disk"}, "1"},
+	{"objects: a running call commits with the old version", false, []edit{{"scheduler/deployment_calls.go",
+		`case t.State != Running:`,
+		`case t.State != Running, d == nil || d.pool == t.deployedPool():`}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: a waiting call keeps the old version", false, []edit{{"scheduler/deployment_calls.go",
+		`		t.Options.deployment = d
+`,
+		`		if t.NotBefore == 0 || t.deployedPool() != d.pool {
+			t.Options.deployment = d
+		}
+`}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: a service switches only its first pattern", false, []edit{{"scheduler/deployment_switch.go",
+		`		s.switchPattern(p)
+`,
+		`		s.switchPattern(p)
+		break
+`}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: a wider pattern loses its versions", false, []edit{{"scheduler/deployment_switch.go",
+		`s.rec.Put(d.key(), d.record())`,
+		``}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: a typed pattern runs the waiting call of another type", false, []edit{{"scheduler/deployment_switch.go",
+		`p.next.Type == "" || staysTheSame`,
+		`true || staysTheSame`}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: services are deployed beside old nodes", false, []edit{{"scheduler/deployment_switch.go",
+		`c.needsServices() && s.Level < services`,
+		`false`}}, []string{"version"}, objectSeeds + "1"},
+	{"objects: the removal of a deployment leaves its calls", false, []edit{{"scheduler/deployment.go",
+		`calls := s.callsIn(c.Pattern)`,
+		`calls := s.callsIn("none")`}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a waiting call keeps the slots of the old version", false, []edit{{"scheduler/deployment_calls.go",
+		`s.placement.SetPool(&t.placing, t.deployedPool())`,
+		``}}, []string{"slots"}, objectSeeds + "1"},
+	{"objects: each pattern of a service has its own slots", false, []edit{{"scheduler/deployment_slots.go",
+		`first = d.Together[0]`,
+		``}}, []string{"slots"}, objectSeeds + "1"},
+	{"objects: a slot of a deployment does not become free", false, []edit{{"scheduler/internal/placement/booking.go",
+		`use.load += by`,
+		`use.load += max(by, 0)`}}, []string{"slots"}, objectSeeds + "1"},
+	{"objects: a cell follows a call in the slot of its deployment", false, []edit{{"scheduler/task_assign.go",
+		`t.placing.Pool() != before.placing.Pool()`,
+		`false`}}, []string{"slots"}, objectSeeds + "1"},
+	{"objects: a restart forgets the durations in the slots of deployments", false, []edit{{"scheduler/worker_list.go",
+		`= by, host, averages`,
+		`= by, host, averages[:0]`}}, []string{"replicas"}, objectSeeds + "1"},
+	{"objects: a call with the network runs on changes that have not committed", false, []edit{{"scheduler/worker_ahead.go",
+		`s.Level >= committedEffects && t.canActOutside(w)`,
+		`false`}}, []string{"outside"}, objectSeeds + "1"},
+	{"objects: a replaced timer fires", false, []edit{{"scheduler/task_ties_report.go",
+		`s.cancelTask(timer)`,
+		``}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a named timer is assigned in advance", false, []edit{{"scheduler/task_assign.go",
+		`if t.isNamedTimer() {`,
+		`if false {`}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a retry brings back a replaced timer", false, []edit{{"scheduler/task_ties.go",
+		`case t.isNamedTimer() && !s.ties().holds(t):`,
+		`case false:`}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a removal leaves named timers and replies", false, []edit{{"scheduler/namespace_timers.go",
+		`s.endTies(n.Name, t)`,
+		``}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a retry brings back a timer that a removal has cancelled", false, []edit{{"scheduler/namespace_timers.go",
+		`s.ties().clear(n.Name)`,
+		``}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a removal does not cancel the timers of clients", false, []edit{{"scheduler/task_life.go",
+		`s.otherTimers.add(t)`,
+		``}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a restore does not name the timers that it leaves", false, []edit{{"scheduler/task_carryout.go",
+		`s.remarkOnContent(t)`,
+		``}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a method that removes its object cancels the requests of others", false, []edit{{"scheduler/task_messages.go",
+		`return !x.Options.ownMessage`,
+		`return false`}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a retried reply revives a removed object", false, []edit{{"scheduler/task_ties.go",
+		`case t.isReply() && !s.ties().holds(t):`,
+		`case false:`}}, []string{"timer"}, objectSeeds + "1"},
+	{"objects: a reply does not wait for the repair of its request", false, []edit{{"scheduler/task_dependency.go",
+		`t.isReply() && !s.hasOutcomeFor(t)`,
+		`false`}}, []string{"after"}, objectSeeds + "1"},
+	{"objects: the reply to a removed request waits for ever", false, []edit{{"scheduler/task_retry.go",
+		`s.dependencies.end(t)`,
+		``}}, []string{"after"}, objectSeeds + "1"},
+	{"objects: an expired request gets no reply", false, []edit{{"scheduler/task_reply.go",
+		`verdict != expired`,
+		`verdict != dependency`}}, []string{"answer"}, objectSeeds + "1"},
+	{"objects: a request runs again after its reply", false, []edit{{"scheduler/task_ties.go",
+		`case x.replied:`,
+		`case false:`}}, []string{"reply"}, objectSeeds + "1"},
+	{"objects: a request is removed before its reply has read it", false, []edit{{"scheduler/task_reply.go",
+		`return hasOutcome &&`,
+		`return false && hasOutcome &&`}}, []string{"reply"}, objectSeeds + "1"},
+	{"objects: a reply takes a cancelled request for a success", false, []edit{{"replica/leases/reply.go",
+		`, Error: "it was cancelled", Unanswered: true`,
+		``}}, []string{"reply"}, objectSeeds + "1"},
+	{"objects: a selection retries a final answer", false, []edit{{"scheduler/task_retry.go",
+		`c.Selected && t.answerIsFinal()`,
+		`false`}}, []string{"answer"}, objectSeeds + "1"},
+	{"objects: the error of a detached call is not parked", false, []edit{{"scheduler/task_answer.go",
+		` && !t.callerIs(callerDetached)`,
+		``}}, []string{"answer"}, objectSeeds + "1"},
+	{"objects: the role call runs a cell", false, []edit{{"scheduler/access_rights.go",
+		`return s.permitsCall(t, call)`,
+		`return s.coversSubmit(t, call)`}}, []string{"answer"}, objectSeeds + "1"},
 }
 
 // TestMutations checks that the simulation finds deliberate faults.
@@ -631,7 +734,11 @@ func (m *mutation) simulate(t *testing.T, flags []string) string {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	// The number of histories ends the search, so that a busy machine gives the same verdict.
-	args := []string{"-seed", m.begin, "-histories", "1000", "-seconds", "3600", "-shrink", "0"}
+	first, hasObjects := strings.CutPrefix(m.begin, objectSeeds)
+	args := []string{"-seed", first, "-histories", "1000", "-seconds", "3600", "-shrink", "0"}
+	if hasObjects {
+		args = append(args, "-objects")
+	}
 	if strings.HasSuffix(m.begin, ".txt") {
 		args = []string{filepath.Join("testdata", m.begin)}
 	}

@@ -160,6 +160,10 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	if s.drain {
 		c.w.fail("drain", "task %s was assigned to the draining worker %s", k.id, worker)
 	}
+	c.checkSlot(k, worker)
+	if k.pool != nil {
+		return
+	}
 	const most, long, mostLong = 600, 100e6, 50 // attempts per slot if they are very short; ns of a long attempt; attempts per slot if they are long
 	average := c.state.Worker(worker).Average
 	units, more := c.candidatesOf(worker, k)
@@ -169,12 +173,12 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	}
 }
 
-// candidatesOf counts the candidates that a worker has: private tasks, and namespaces with at
+// candidatesOf counts the candidates in the ordinary slots of a worker: private tasks, and namespaces with at
 // least one task. more is true if the given task increased that number.
 func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more bool) {
 	spaces := map[string]int{}
 	for _, k := range c.tasks { // the order does not matter
-		if k.attemptOn(worker) == nil {
+		if k.attemptOn(worker) == nil || k.pool != nil {
 			continue
 		}
 		if k.slot() == "" || spaces[k.slot()] == 0 {
@@ -230,7 +234,10 @@ func (c *checker) taskRetried(id string) {
 		k.deadline = c.clock + k.within
 	}
 	for x := range k.after { // the order does not matter
-		k.after[x] = c.tasks[x].final
+		k.after[x] = scheduler.Failed // a request that the operator has removed
+		if dependency := c.tasks[x]; dependency != nil {
+			k.after[x] = dependency.final
+		}
 	}
 	if k.mayStart() {
 		c.lastPosition++

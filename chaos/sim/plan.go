@@ -24,6 +24,8 @@ type Plan struct {
 	Task   time.Duration // typical duration of an attempt
 	Calm   bool          // without random delays, and with one command in each entry
 	Events []Event       // sorted by At
+
+	Objects bool // the farm is secured, and its workers run methods
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -343,6 +345,9 @@ func (p *Plan) String() string {
 	if p.Offers {
 		b.WriteString("offers\n")
 	}
+	if p.Objects {
+		b.WriteString("objects\n")
+	}
 	if p.Calm {
 		b.WriteString("calm\n")
 	}
@@ -423,6 +428,10 @@ func (p *Plan) parseLine(words []string) (err error) {
 	}
 	if words[0] == "offers" {
 		p.Offers = true
+		return nil
+	}
+	if words[0] == "objects" {
+		p.Objects = true
 		return nil
 	}
 	if len(words) < 2 {

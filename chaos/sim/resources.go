@@ -147,6 +147,9 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 	// Tasks without counted resources do not delay a request for such resources.
 	hinders := func(t *scheduler.TaskRecord) bool {
+		if c.tasks[t.ID].pool != nil {
+			return false
+		}
 		return len(large.Options.Requires.Counted) == 0 || len(c.tasks[t.ID].requires.Counted) > 0
 	}
 	refilled := map[string]bool{}

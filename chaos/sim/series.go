@@ -27,6 +27,9 @@ const seriesLevel = 3
 
 // capabilities returns what the worker states in its Hello. The third worker knows no series and no folders.
 func (k *worker) capabilities() []string {
+	if k.w.plan.Objects {
+		return methodCapabilities()
+	}
 	if k.id == "w3" {
 		return k.has
 	}
@@ -86,7 +89,7 @@ func (d *planner) addSeries(at time.Duration) {
 
 // declared returns the namespaces of a task that the log has named so far, sorted.
 func (k *expectedTask) declared() []string {
-	return slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(k.imports)), letters(k.namespace)...)))
+	return slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(k.imports)), splitList(k.namespace)...)))
 }
 
 // slot returns the same name for running tasks that share a slot, and "" for a task with its own.

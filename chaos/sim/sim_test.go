@@ -39,6 +39,21 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+// TestSearchObjects is like TestSearch for farms that serve objects.
+func TestSearchObjects(t *testing.T) {
+	t.Logf("seed %d", *seed)
+	f := sim.Search{Seed: *seed, Objects: true, Limit: cmp.Or(*histories, seeds.Count(3, 30)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	var b strings.Builder
+	f.Report(&b)
+	t.Log(b.String())
+	if f.Failed != nil {
+		t.Fail()
+	}
+	if s := f.Stats; !testing.Short() && min(s.Deployed, s.Pooled, s.Replies, s.Unwanted, s.Guarded, s.Retried, s.Crashes) == 0 {
+		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
+	}
+}
+
 // TestTranscripts runs histories that found faults in the past.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -67,6 +82,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 	hashes := map[uint64]bool{}
 	for s := uint64(1); s <= uint64(count); s++ {
 		p := sim.Draw(s)
+		if s%3 == 2 {
+			p = sim.DrawObjects(s)
+		}
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())
 		if err != nil {

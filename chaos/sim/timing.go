@@ -136,6 +136,9 @@ func (c *checker) endedByScheduler(k *expectedTask, t *scheduler.TaskRecord) boo
 // releaseDependents passes the end of a task to the tasks that depend on it. Tasks that may
 // start now get their positions in the order of submission.
 func (c *checker) releaseDependents(x *expectedTask) {
+	if x.needsRepair() {
+		return
+	}
 	var free []*expectedTask
 	for _, k := range c.tasks { // sorted below
 		if end, waits := k.after[x.id]; waits && end == 0 && k.final == 0 {

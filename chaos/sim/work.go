@@ -44,6 +44,8 @@ func readWork(body []byte) (k work) {
 	var sent api.Work
 	if len(body) > 0 && body[0] == '\n' && proto.Unmarshal(body, &sent) == nil { // a task from another task, or a call in a job
 		body = []byte(sent.Source)
+	} else if kinds.CallIn(body) != "" && proto.Unmarshal(body, &sent) == nil && len(sent.Inputs) == 1 {
+		body = sent.Inputs[0]
 	}
 	if _, err := fmt.Sscanf(string(body), "%s %d %q %q", &k.op, &k.n, &k.reads, &k.writes); err != nil {
 		return work{op: opAppend}
@@ -53,7 +55,7 @@ func readWork(body []byte) (k work) {
 
 func needsWorker(op string) bool {
 	switch op {
-	case opPatch, opDrop, opRestore, opFork, opCommit:
+	case opPatch, opDrop, opDropAll, opRestore, opFork, opCommit:
 		return false
 	}
 	return true
@@ -198,6 +200,8 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 		c.Kind, c.Body = scheduler.Patch, p.Encode()
 	case opDrop:
 		c.Kind = scheduler.Drop
+	case opDropAll:
+		c.Kind, c.Body = scheduler.Drop, []byte{1}
 	case opRestore:
 		c.Kind, c.Body = scheduler.Restore, scheduler.RestoreBody(version-min(version, uint64(e.N)))
 	case opFork:

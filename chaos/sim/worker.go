@@ -39,7 +39,7 @@ type worker struct {
 	sending bool
 
 	tracker     *attempts.Tracker
-	running     int
+	running     int                        // in the ordinary slots
 	stopping    map[*attempts.Attempt]bool // running attempts that were cancelled
 	lastReports []*api.Complete            // last reports, also of earlier lives
 }
@@ -303,11 +303,17 @@ func (k *worker) returnLate() {
 	if k.running >= k.slots {
 		k.tracker.ReturnWaiting(k.now().Add(-returnAfter))
 	}
+	for _, p := range k.tracker.Pools() {
+		if p.IsFull() {
+			k.tracker.ReturnWaitingIn(p, k.now().Add(-returnAfter))
+		}
+	}
 }
 
 // ---- attempts ----
 
 func (k *worker) dispatch() {
+	k.dispatchPools()
 	for k.running < k.slots {
 		a := k.tracker.Next()
 		if a == nil {
@@ -321,12 +327,15 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	x := &execution{Attempt: a, worker: k, work: readWork(a.Assign.Work)}
 	x.delay = k.delayOf(x)
 	k.tracker.Start(a, x, k.now())
-	k.running++
+	if !a.Pooled {
+		k.running++
+	}
 	if x.work.shares() {
 		x.view = k.viewOf(x)
 	}
 	k.useCheckpoints(x)
 	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
+	k.w.checker.instructions[x.id()] = a.Assign
 	if k.blindAttempt(x) || k.sickAttempt(x) {
 		return
 	}
@@ -354,7 +363,9 @@ func (k *worker) finish(x *execution) {
 		return
 	}
 	x.slotFree = true
-	k.running--
+	if !x.Pooled {
+		k.running--
+	}
 	var r attempts.Report
 	if x.State == attempts.Running {
 		r = k.report(x)
@@ -395,6 +406,8 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Ending, r.Done = api.Ending_FAILURE, 0
 	case x.work.shares():
 		x.reportShared(&report)
+	case in.Kind != "":
+		k.runMethod(x, &report)
 	case x.Namespace != nil:
 		addChanges(&report, k.changes(x))
 	}

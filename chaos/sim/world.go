@@ -61,6 +61,11 @@ type EventCounts struct {
 	SetAside  int // entries after which a worker was set aside
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
+	Deployed  int // accepted deployments
+	Pooled    int // attempts in the slots of a deployment
+	Replies   int // accepted reports of replies
+	Unwanted  int // named timers and replies that their object has ended
+	Guarded   int // retries of calls that farm had to refuse
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -93,6 +98,11 @@ func (s *EventCounts) add(o EventCounts) {
 	s.SetAside += o.SetAside
 	s.Seconds += o.Seconds
 	s.Overtaken += o.Overtaken
+	s.Deployed += o.Deployed
+	s.Pooled += o.Pooled
+	s.Replies += o.Replies
+	s.Unwanted += o.Unwanted
+	s.Guarded += o.Guarded
 	s.Snapshots += o.Snapshots
 }
 
@@ -326,6 +336,9 @@ func (w *world) start() {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
 	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
+	if w.plan.Objects {
+		w.prepareObjects()
+	}
 	w.elect()
 	for _, k := range w.workers {
 		k.start()

@@ -22,6 +22,7 @@ func main() {
 	parallel := flag.Int("parallel", 1, "run this `NUMBER` of histories at once")
 	shrink := flag.Int("shrink", 60, "spend at most this many `SECONDS` on shortening a failing history")
 	keep := flag.String("keep", "", "write the transcript of a failing history to `FILE`")
+	objects := flag.Bool("objects", false, "simulate deployed objects instead of tasks and jobs")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		os.Exit(again(flag.Args()))
@@ -31,7 +32,7 @@ func main() {
 		*seed = uint64(time.Now().UnixNano()) % 1_000_000_000
 	}
 	fmt.Printf("seed %d\n", *seed)
-	f := sim.Search{Seed: *seed, For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Objects: *objects, For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
 	f.Report(os.Stdout)
 	if f.Failed == nil {
 		return

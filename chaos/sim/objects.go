@@ -1,0 +1,290 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"farm/fsm"
+	"farm/internal/chunk"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// This file generates the histories of a farm with objects, and has their clients and their operator. methods.go has the code
+// of the objects. deployments.go and calls.go have the checks.
+
+// objectsLevel is the feature level of services, slots, named timers, replies and the role call.
+const objectsLevel = 8
+
+// Verbs of events in plans with objects.
+const (
+	doDeploy   = "deploy"   // program ID, to the comma-separated patterns NS, each with an optional =TYPE; N slots; Needs; Op can be opForce
+	doRollback = "rollback" // deploy the previous version of pattern NS, with the patterns of its service
+	doUndeploy = "undeploy" // remove the deployment of pattern NS, and cancel its calls
+	doToken    = "token"    // create the token of the front
+	doCall     = "call"     // like doSubmit, for a method of the type Arg; Who can be byFront or byDetached
+	doOperate  = "operate"  // apply Op to call ID, or to call number N of those that Op suits
+)
+
+// The callers of methods, besides a client that has all rights and waits.
+const (
+	byFront    = "front" // its token has the role call
+	byDetached = "detached"
+)
+
+// Operations of the operator.
+const (
+	opForce    = "force"
+	opCancel   = "cancel"
+	opRetry    = "retry"
+	opRetryAll = "retry-all" // retries each failed or cancelled call, as a selection does
+	opRemove   = "remove"
+	opDropAll  = "drop-all" // of doSubmit: like opDrop, and cancels the timers
+)
+
+// objects has the namespaces of orders and seats. The last one has no deployment until a pattern is widened.
+var objects = []string{"o-1", "o-2", "s-1", "s-2"}
+
+// typeOf returns the type whose methods belong in a namespace.
+func typeOf(namespace string) string {
+	if strings.HasPrefix(namespace, "o") {
+		return "Order"
+	}
+	return "Seat"
+}
+
+// DrawObjects is like Draw for a farm that serves objects.
+func DrawObjects(seed uint64) *Plan {
+	d := &planner{rnd: rand.New(rand.NewPCG(seed, 89)), plan: &Plan{Seed: seed, Objects: true}}
+	d.plan.Nodes, d.plan.Offers = oneOf(d, 1, 3, 3), d.below(4) == 0
+	for range 1 + d.below(3) {
+		d.plan.Slots = append(d.plan.Slots, 1+d.below(2))
+	}
+	d.plan.Task = oneOf(d, 200*time.Microsecond, 2*time.Millisecond, 60*time.Millisecond)
+	raised := oneOf(d, 0, 0, d.at()/2)
+	d.add(Event{At: raised, Do: doRaise, N: scheduler.NewestLevel})
+	d.add(Event{At: raised + time.Second, Do: doToken})
+	d.add(Event{Do: doDeploy, ID: "orders", NS: "o-*"})
+	d.add(Event{Do: doDeploy, ID: "seats", NS: "s-1*"})
+	for range 12 + d.below(12) {
+		d.addCalls(d.at())
+	}
+	troubles := append(slices.Clone(faults), doCrash, doCrash, doSnapshot)
+	for range d.below(10) {
+		at := d.at()
+		d.addCalls(at)
+		at += 2 * d.plan.Task
+		for i := range d.plan.Nodes { // a node that crashes must then load the calls from its records
+			d.add(Event{At: at, Do: doFlush, Who: fmt.Sprint("n", i+1)})
+		}
+		d.addFaultAt(at, oneOf(d, troubles...))
+	}
+	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
+	return d.plan
+}
+
+func oneOf[T any](d *planner, choices ...T) T { return choices[d.below(len(choices))] }
+
+// addCalls adds a burst of calls, most of them to one object, and what the operator does meanwhile.
+func (d *planner) addCalls(at time.Duration) {
+	busy := oneOf(d, objects...)
+	for range 1 + d.below(8) {
+		d.addCall(at+time.Duration(d.below(3))*d.plan.Task, oneOf(d, busy, busy, oneOf(d, objects...)))
+	}
+	for range d.below(4) {
+		d.addOperation(at+time.Duration(d.below(8))*(d.plan.Task+2*time.Millisecond), busy)
+	}
+}
+
+func (d *planner) addCall(at time.Duration, namespace string) {
+	d.ids++
+	e := Event{At: at, Do: doCall, ID: fmt.Sprint("c", d.ids), NS: namespace, Arg: typeOf(namespace)}
+	e.Op = oneOf(d, opAppend, opSlow, opDecline, opPermanent, opAsk, opAsk, opAsk, opArm, opArm, opArm, opDisarm, opRemind, opClose)
+	switch d.below(16) {
+	case 0, 1, 2, 3:
+		e.Who = byFront
+	case 4, 5:
+		e.Who = byDetached
+	case 6, 7:
+		e.For = time.Duration(1+d.below(3000)) * time.Millisecond
+	case 8:
+		e.Arg = typeOf(oneOf(d, objects...))
+	case 9:
+		e.Op, e.N, e.Try, e.Backoff = opFail, 1, 1, 100*time.Millisecond
+	case 10:
+		e.Do, e.Op, e.Arg, e.Who = doSubmit, opAppend, "", oneOf(d, "", "", byFront) // a cell
+	case 11, 12:
+		if d.plan.Offers {
+			e.Asks = oneOf(d, asks...)
+		}
+	}
+	d.add(e)
+}
+
+func (d *planner) addOperation(at time.Duration, namespace string) {
+	d.ids++
+	id, pattern := fmt.Sprint("x", d.ids), oneOf(d, "o-*", "s-1*", "s-*")
+	switch k := d.below(32); {
+	case k < 16:
+		d.add(Event{At: at, Do: doOperate, Op: oneOf(d, opCancel, opCancel, opRetry, opRetry, opRemove, opRemove, opRetryAll), N: int64(d.below(100))})
+	case k < 22:
+		d.add(Event{At: at, Do: doSubmit, ID: id, NS: namespace, Op: oneOf(d, opDrop, opDropAll, opRestore), N: 1})
+	case k < 23:
+		d.add(Event{At: at, Do: doQueue, ID: scheduler.DefaultQueue, Op: opPause})
+		d.add(Event{At: at + d.at()/8, Do: doQueue, ID: scheduler.DefaultQueue, Op: opResume})
+	case k < 25:
+		d.add(Event{At: at, Do: doRollback, NS: pattern})
+	case k < 26:
+		d.add(Event{At: at, Do: doUndeploy, NS: pattern})
+		d.add(Event{At: at + d.at()/8, Do: doDeploy, ID: id, NS: pattern})
+	default:
+		patterns := oneOf(d, pattern, "o-*=Order,s-1*=Seat", "o-*=Order,s-*=Seat", "o-*,s-*")
+		d.add(Event{At: at, Do: doDeploy, ID: id, NS: patterns, N: int64(d.below(3)), Op: oneOf(d, "", opForce), Needs: oneOf(d, "", "", networkNeed)})
+	}
+}
+
+// ---- commands ----
+
+// front is the grant of a web front.
+var front = scheduler.Grant{Name: byFront, Key: scheduler.Fingerprint{2}, Role: scheduler.RoleCall,
+	Namespaces: []string{"*"}, Queues: []string{"*"}, Handlers: []string{"*"}}
+
+// prepareObjects commits the entry that makes the farm ready for deployments, with all programs of the plan.
+func (w *world) prepareObjects() {
+	secure := &scheduler.Secure{Stage: scheduler.StageSecured, Admin: scheduler.Fingerprint{1}}
+	secure.Authority.PrivateKey = []byte("unused")
+	for i, n := range w.nodes {
+		secure.Members = append(secure.Members, scheduler.Member{Node: n.id, Key: scheduler.Fingerprint{3, byte(i)}})
+	}
+	commands := []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.Deployments}, secure}
+	for i := range w.plan.Events {
+		if e := &w.plan.Events[i]; e.Do == doDeploy {
+			commands = append(commands, &scheduler.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
+		}
+	}
+	w.append(record{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
+}
+
+// injectForObjects is inject for the verbs of this file.
+func (w *world) injectForObjects(e *Event) {
+	var commands []scheduler.Command
+	switch e.Do {
+	case doDeploy:
+		commands = w.deployCommands(e.deployments(), e.Op == opForce)
+	case doRollback:
+		commands = w.deployCommands(w.checker.deployments.previous(e.NS), false)
+	case doUndeploy:
+		commands = append(commands, &scheduler.RemoveDeployment{Pattern: e.NS, Force: true})
+	case doToken:
+		commands = append(commands, &scheduler.CreateToken{Grant: front})
+	case doCall:
+		commands = append(commands, e.withToken(w.callCommand(e)))
+	case doOperate:
+		commands = w.operatorCommands(e)
+	}
+	for i, c := range commands {
+		w.request(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() scheduler.Command { return c })
+	}
+}
+
+// withToken returns a submission as the client of an event sends it.
+func (e *Event) withToken(c *scheduler.Submit) scheduler.Command {
+	if e.Who != byFront {
+		return c
+	}
+	return scheduler.WithToken(scheduler.TokenID(front.Name, front.Key), c)
+}
+
+// withoutToken is the opposite of withToken.
+func withoutToken(c scheduler.Command) (inner scheduler.Command, isFront bool) {
+	if as, ok := c.(*scheduler.As); ok {
+		return as.Command, true
+	}
+	return c, false
+}
+
+func (w *world) callCommand(e *Event) *scheduler.Submit {
+	c, err := apiconv.Submit(message(e.ID, e.NS, e.Arg, e.work()))
+	if err != nil {
+		panic(err)
+	}
+	c.Retries, c.Delay = uint32(e.Try), int64(e.For)
+	c.Options.Timing, c.Options.Requires = e.timingOf(), e.requirements()
+	if e.Who == byDetached {
+		w.checker.state.SetDetached(c)
+		w.checker.detached[e.ID] = w.checker.state.Level >= objectsLevel
+	}
+	return c
+}
+
+// deployments returns the new versions of a deploy event.
+func (e *Event) deployments() (list []scheduler.Deployment) {
+	content := chunk.Manifest{Size: uint64(len(e.ID)), Chunks: []chunk.Hash{chunk.HashOf([]byte(e.ID))}}
+	for _, word := range splitList(e.NS) {
+		d := scheduler.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
+		d.Attached = &scheduler.Attachments{Program: []scheduler.Executable{{Arch: arch, Content: content}}}
+		d.Pattern, d.Type, _ = strings.Cut(word, "=")
+		if d.Type != "" {
+			d.Methods = []string{methodOf(d.Type)}
+		}
+		list = append(list, d)
+	}
+	return list
+}
+
+// deployCommands returns the one command that deploys all versions, or none for an empty list.
+func (w *world) deployCommands(versions []scheduler.Deployment, force bool) []scheduler.Command {
+	var parts []scheduler.Deploy
+	for i := range versions {
+		part := scheduler.Deploy{Deployment: versions[i], Force: force}
+		for _, present := range w.checker.state.Deployments() {
+			if !covers(part.Deployment.Pattern, present.Pattern) {
+				continue
+			}
+			part.Base = present.Version
+			if present.Pattern != part.Deployment.Pattern {
+				part.Widens = present.Pattern
+			}
+		}
+		parts = append(parts, part)
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	parts[0].Others = parts[1:]
+	return []scheduler.Command{&parts[0]}
+}
+
+func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
+	for _, k := range w.checker.calls {
+		switch endedBadly := k.endedBadly(); {
+		case e.ID != "" && e.ID != k.id:
+		case e.Op == opCancel && k.final == 0:
+			list = append(list, &scheduler.Cancel{ID: k.id})
+		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
+			selected := e.Op == opRetryAll && w.checker.state.Level >= objectsLevel
+			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: selected})
+		case k.call.sender == "": // a repeated request of its client would create a removed call again
+		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
+			list = append(list, &scheduler.PurgeTask{ID: k.id})
+		}
+	}
+	if e.Op == opRetryAll || len(list) == 0 {
+		return list
+	}
+	return []scheduler.Command{list[uint64(e.N)%uint64(len(list))]}
+}
+
+// removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history would never end.
+func (c *checker) removeParkedRequests() {
+	for _, k := range c.calls {
+		if k.needsRepair() {
+			c.w.request(fmt.Sprint("remove ", k.id, " ", k.retries), func() scheduler.Command { return &scheduler.PurgeTask{ID: k.id} })
+		}
+	}
+}
