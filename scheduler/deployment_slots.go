@@ -24,7 +24,8 @@ type poolAverage struct {
 const pooledVersion = 191
 
 // newPool returns the slots for the calls of a version. The patterns of a service share them. The name has the number of the
-// version, because the first pattern can leave its service.
+// version, because the first pattern can leave its service. It has the number of slots, because a rollback can
+// give the patterns different ones, and the calls with more slots would then take all those of the others.
 func (d *Deployment) newPool() placement.Pool {
 	if d.Slots == 0 {
 		return placement.Pool{}
@@ -33,7 +34,7 @@ func (d *Deployment) newPool() placement.Pool {
 	if len(d.Together) > 0 {
 		first = d.Together[0]
 	}
-	return placement.Pool{Name: fmt.Sprint(first, " ", d.Version), Slots: d.Slots}
+	return placement.Pool{Name: fmt.Sprint(first, " ", d.Version, " ", d.Slots), Slots: d.Slots}
 }
 
 // deployedPool returns the pool of a live task's deployment, or the ordinary slots.

@@ -110,6 +110,16 @@ func TestPatternsOfAServiceShareTheirSlots(t *testing.T) {
 	s.wantAssigned("n1", 3)
 }
 
+func TestPatternsWithDifferentSlotsDoNotShareThem(t *testing.T) {
+	s := newSlotFarm(t)
+	service := withSlots("a-*", 0, 3)
+	service.Others = []Deploy{*withSlots("b-*", 0, 1)}
+	s.want(OK, s.admin, service)
+	s.call("a-", 2)
+	s.call("b-", 1)
+	s.wantState("b-0", Running)
+}
+
 func TestLostWorkerCountsAgainstCallsInOwnSlots(t *testing.T) {
 	s := newSlotFarm(t)
 	s.call("slow-", 3)

@@ -85,8 +85,8 @@ type expectedTask struct {
 	expectedSharing
 	expectedSetbacks
 	expectedRace
-	call   *expectedCall    // nil unless it calls a method
-	pool   *expectedService // whose slot its last attempt has used; nil for an ordinary slot
+	call   *expectedCall // nil unless it calls a method
+	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
 }
@@ -497,7 +497,7 @@ func (c *checker) checkSuspects(worker string) {
 // worker.
 func (c *checker) checkLosses(b priorState, guess bool, what string) {
 	charged, started, suspects := 0, 0, 0
-	slots, pools := int(b.slots), map[*expectedService]bool{}
+	slots, pools := int(b.slots), map[*expectedPool]bool{}
 	for _, a := range b.attempts {
 		if pool := c.tasks[a.task].pool; pool != nil && !pools[pool] {
 			pools[pool] = true

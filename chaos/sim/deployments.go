@@ -22,11 +22,12 @@ type expectedDeployments map[string][]*expectedVersion
 // expectedVersion is one version of one pattern.
 type expectedVersion struct {
 	scheduler.Deployment // as in its command, but with its number and the present pattern
-	service              *expectedService
+	command              *scheduler.Deploy
+	pool                 *expectedPool
 }
 
-// expectedService is common to the versions from one command.
-type expectedService struct {
+// expectedPool has the slots that the versions from one command share if they have equally many.
+type expectedPool struct {
 	slots    int
 	measured map[string]bool // workers that have reported one of its calls, and so can get calls in advance
 }
@@ -50,15 +51,12 @@ func (e expectedDeployments) of(namespace string) *expectedVersion {
 
 // previous returns the versions that a rollback of a pattern deploys.
 func (e expectedDeployments) previous(pattern string) (list []scheduler.Deployment) {
-	own := e[pattern]
-	if len(own) < 2 {
+	if e[pattern] == nil {
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(e)) {
-		for _, v := range e[other] {
-			if v.service == own[len(own)-2].service {
-				list = append(list, v.Deployment)
-			}
+		if versions := e[other]; len(versions) > 1 && e.of(other).command == e.of(pattern).command {
+			list = append(list, versions[len(versions)-2].Deployment)
 		}
 	}
 	return list
@@ -83,15 +81,18 @@ func (c *checker) followDeploy(x *scheduler.Deploy) {
 			newest = max(newest, present.Version)
 		}
 	}
-	service := &expectedService{slots: int(x.Deployment.Slots), measured: map[string]bool{}}
+	pools := map[uint32]*expectedPool{}
 	for i := range parts {
-		v := &expectedVersion{Deployment: parts[i].Deployment, service: service}
-		v.Version = newest + 1
+		v := &expectedVersion{Deployment: parts[i].Deployment, command: x}
+		if pools[v.Slots] == nil {
+			pools[v.Slots] = &expectedPool{slots: int(v.Slots), measured: map[string]bool{}}
+		}
+		v.Version, v.pool = newest+1, pools[v.Slots]
 		kept := c.deployments[v.Pattern]
 		c.deployments[v.Pattern] = append(kept[max(len(kept)+1-keptVersions, 0):], v)
 	}
 	for _, k := range c.calls {
-		if v := c.deployments.of(k.namespace); v != nil && v.service == service {
+		if v := c.deployments.of(k.namespace); v != nil && v.command == x {
 			delete(c.returns.lost, k.id) // its lost attempt has the old code
 			k.failedOn = nil             // the new code can try the same worker
 		}
@@ -151,17 +152,17 @@ func (c *checker) checkCode(k *expectedTask, in *api.Assign) {
 
 // ---- slots ----
 
-// poolFor returns the service whose slots a task uses, or nil for the ordinary slots.
-func (c *checker) poolFor(k *expectedTask) *expectedService {
+// poolFor returns the slots that a task uses, or nil for the ordinary slots.
+func (c *checker) poolFor(k *expectedTask) *expectedPool {
 	v := c.deployments.of(k.namespace)
 	if k.call == nil || v == nil || v.Slots == 0 || k.asks() {
 		return nil
 	}
-	return v.service
+	return v.pool
 }
 
 // usedSlots returns the number of objects that have calls in the slots of a service on a worker.
-func (c *checker) usedSlots(worker string, pool *expectedService) int {
+func (c *checker) usedSlots(worker string, pool *expectedPool) int {
 	busy := map[string]bool{}
 	for _, k := range c.tasks { // the order does not matter
 		if k.pool == pool && k.attemptOn(worker) != nil {
