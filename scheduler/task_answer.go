@@ -16,12 +16,13 @@ import (
 //   - May its caller know of the failure? Then the caller may have acted on that, so farm advises no retry. See Heard.
 //   - May a selection of tasks retry it? See answerIsFinal.
 
-// callerTraits is the set of the facts about the client of a deployed method. The call stores them, because it outlasts its token.
+// callerTraits is the set of the facts about the caller of a deployed method. The call stores them, because it outlasts its token.
 type callerTraits uint8
 
 const (
 	callerDetached  callerTraits = 1 << iota // the client does not wait for the outcome
 	callerOnlyCalls                          // its token has the role call
+	callerHasItems                           // the caller is the object itself, which had items then; see outlastsObject
 )
 
 // callerIs reports whether the client of a task has a trait.
@@ -49,7 +50,9 @@ func (s *State) noteCaller(t *TaskRecord) {
 
 // answerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The cause makes no
 // difference: after a panic or a timeout, too, the caller has been told that the call had no effect.
-func (t *TaskRecord) answerIsFinal() bool { return t.callerIs(callerOnlyCalls) || t.tie().replied }
+func (t *TaskRecord) answerIsFinal() bool {
+	return t.callerIs(callerOnlyCalls) || t.tie().replied || t.tie().ended
+}
 
 // Heard reports whether a task is a failed or cancelled call whose caller may know that, and whether that answer is final.
 func (t *TaskRecord) Heard() (heard, final bool) {

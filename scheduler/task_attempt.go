@@ -270,7 +270,7 @@ func (s *State) cancel(c *Cancel) Result {
 	t := s.tasks[c.ID]
 	if t == nil {
 		if s.rec.Get("t/"+c.ID) != nil {
-			return Result{Code: Duplicate, Detail: "the task is finished"}
+			return s.cancelFinished(c.ID)
 		}
 		return refuse(NotFound, "there is no task %s", c.ID)
 	}

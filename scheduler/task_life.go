@@ -317,6 +317,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	t.recallCauses() // the clients that wait for the task read it without the lock
 	s.noteReplied(t)
+	s.ties().noteEnded(t)
 	s.memory.count(t)
 	switch st {
 	case Succeeded:

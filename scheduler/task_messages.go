@@ -37,6 +37,17 @@ func (s *State) noteSender(t, parent *TaskRecord) {
 	if s.Level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
 		t.Options.ownMessage = true
 	}
+	if s.Level >= finalAnswers && t.isOwnMessage() && s.Stamp(t.Namespace).Version > 0 {
+		t.Options.caller |= callerHasItems
+	}
+}
+
+// outlastsObject reports whether an object has sent a task to itself, and has been removed since. An object that has never
+// had items looks like a removed one, so the task records that difference.
+func (s *State) outlastsObject(t *TaskRecord) bool {
+	n := s.namespaces.get(t.Namespace)
+	isTheSame := n != nil && n.Exists() && n.Created <= t.Submitted
+	return t.callerIs(callerHasItems) && !isTheSame
 }
 
 // ownRemovalAllowed checks a report that removes the namespace n of its task. n can be nil.

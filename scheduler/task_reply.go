@@ -8,6 +8,7 @@ import "slices"
 //	the request                             its reply                      a retry of the request
 //	succeeds                                gets the result
 //	returns an error, expires, is cancelled gets that error                is refused
+//	fails because of a dependency           gets that error                is refused
 //	fails in another way, and is parked     keeps waiting                  is its repair
 //	is removed while it is parked           gets an error
 //
@@ -43,7 +44,17 @@ func (s *State) noteReplied(t *TaskRecord) {
 // needsRepair reports whether a request has failed without an answer of its method, and although it is still wanted.
 func (t *TaskRecord) needsRepair() bool {
 	verdict, _ := t.Verdict()
-	return t.State == Failed && !t.Cancelling && verdict != expired && !t.returnedError()
+	isGivenUp := t.Cancelling || verdict == expired || verdict == dependency
+	return t.State == Failed && !isGivenUp && !t.returnedError()
+}
+
+// cancelFinished answers the cancellation of a finished task. An operator must not believe that it has ended the wait of a sender.
+func (s *State) cancelFinished(id string) Result {
+	awaitsRepair := func(t *TaskRecord) bool { return t.isReply() && !s.hasOutcomeFor(t) }
+	if slices.ContainsFunc(s.dependencies.waiting[id], awaitsRepair) {
+		return refuse(Conflict, `task %s has failed, and its sender waits for a reply: use "farm task retry" or "farm task remove"`, id)
+	}
+	return Result{Code: Duplicate, Detail: "the task is finished"}
 }
 
 // hasOutcomeFor reports whether the request of a reply can never run again.

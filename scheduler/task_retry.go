@@ -64,6 +64,8 @@ func (s *State) retry(c *Retry) Result {
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
 	case c.Selected && t.answerIsFinal():
 		return refuse(Conflict, "the answer to the caller of task %s is final, so no selection of tasks repeats the call", c.ID)
+	case c.Selected && !t.isTied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
+		return refuse(Conflict, `namespace %s was removed after it had sent task %s to itself: use "farm task remove", or retry the task by its ID`, t.Namespace, c.ID)
 	}
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r

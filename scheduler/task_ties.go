@@ -31,17 +31,18 @@ type tie struct {
 	reply   string // of a request: the ID of its reply
 	sender  string // of a request: the namespace of its reply
 	replied bool   // of a request: it has ended, and its reply has that outcome
+	ended   bool   // of a named timer or a reply: its object has cancelled it
 }
 
 func (x *tie) append(b []byte) []byte {
 	for _, text := range []string{x.timer, x.request, x.reply, x.sender} {
 		b = wire.AppendString(b, text)
 	}
-	return wire.AppendBool(b, x.replied)
+	return wire.AppendBool(wire.AppendBool(b, x.replied), x.ended)
 }
 
 func readTie(r *wire.Reader) *tie {
-	return &tie{timer: r.String(), request: r.String(), reply: r.String(), sender: r.String(), replied: r.Bool()}
+	return &tie{timer: r.String(), request: r.String(), reply: r.String(), sender: r.String(), replied: r.Bool(), ended: r.Bool()}
 }
 
 var noTie tie // never changed
@@ -155,6 +156,13 @@ func (s *State) endTies(namespace string, remover *TaskRecord) {
 	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.isTied() })
 	slices.SortFunc(tied, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	s.cancelCalls(note{name: namespace, remover: remover.ID, state: onlyTied}, tied)
+}
+
+// noteEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
+func (l tieRecords) noteEnded(t *TaskRecord) {
+	if t.State == Cancelled && t.isTied() && !l.holds(t) {
+		t.Options.tie.ended = true
+	}
 }
 
 // tieAllowsRetry checks that a retry brings back no timer that its object has ended, and contradicts no reply.

@@ -78,6 +78,17 @@ func TestRequestCanExpireAtOnce(t *testing.T) {
 	s.want(Conflict, s.admin, &Retry{ID: "o/1"})
 }
 
+func TestRequestWithAFailedDependencyGetsItsReply(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(func(c *Complete) {
+		o := c.ask("o/2", "acct-1", "acct-3").Options
+		o.After, o.AfterWhen = []string{"o/1"}, AllSucceeded
+	})
+	s.report("o/1", Complete{Status: Failure, Cause: declined})
+	s.report("o/1r", Complete{Status: Success})
+	s.wantState("o/2r", Running)
+}
+
 func TestReplyArrivesInAFullFarm(t *testing.T) {
 	s := newTiedBank(t)
 	s.order(asItIs)

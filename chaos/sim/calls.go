@@ -32,6 +32,7 @@ type expectedCall struct {
 	inherited chunk.Hash // program of that method, which runs where nothing is deployed
 	isFront   bool
 	isTimer   bool
+	isOld     bool          // it was sent below objectsLevel
 	name      string        // of a named timer
 	request   *expectedTask // of a reply
 	reply     *expectedTask // of a request
@@ -39,10 +40,15 @@ type expectedCall struct {
 	declined bool   // its last attempt has returned an error
 	replied  bool   // of a request: its end is the outcome for its reply
 	unwanted bool   // of a named timer or a reply: its object has replaced it, or was removed
+	orphaned bool   // its object has sent it to itself, and was removed
 	removed  bool   // by the operator
 	stopped  bool   // the operator has cancelled it since its submission or retry
 	mustEnd  string // the reason why it cannot be live any longer, or empty
+
+	saysFinal bool // what farm has said at its end
 }
+
+func (x *expectedCall) isTied() bool { return x.name != "" || x.request != nil }
 
 // canStillRun reports whether a call is live, or could be after a retry. k can be nil.
 func (k *expectedTask) canStillRun() bool {
@@ -64,7 +70,7 @@ func (k *expectedTask) endedBadly() bool {
 // addCall marks a task that the checker has just added as a call.
 func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
 	k := c.tasks[x.ID]
-	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0}
+	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0, isOld: c.state.Level < objectsLevel}
 	c.calls = append(c.calls, k)
 	return k.call
 }
@@ -92,6 +98,10 @@ func (c *checker) followOperator(cmd scheduler.Command, r scheduler.Result) {
 			c.followUndeploy(x.Pattern)
 		}
 		c.compareDeployments(c.state)
+	case *scheduler.Detach:
+		if k := c.findCall(x.ID); k != nil && k.final == 0 {
+			c.detached[k.id] = true
+		}
 	case *scheduler.Cancel:
 		if k := c.findCall(x.ID); ok && k != nil {
 			k.call.stopped = true
@@ -125,6 +135,8 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 		check, reason = "reply", "its sender gets its failure as the outcome"
 	case k.call.unwanted:
 		check, reason = "timer", "its object has replaced it or was removed"
+	case selected && k.call.orphaned && !k.call.isOld && c.version(k.namespace) == 0:
+		check, reason = "timer", "it would revive its object"
 	case k.call.request.needsRepair():
 		check, reason = "reply", "its request has no outcome"
 	}
@@ -135,6 +147,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 		k.call.declined, k.call.stopped, k.call.mustEnd = false, false, ""
 	case check != "":
 		c.w.stats.Guarded++
+	case selected && k.call.orphaned: // farm can refuse it for a new object with the same name too
 	case c.isServed(k):
 		c.w.fail("retry", "call %s cannot be retried: %s", k.id, r.Detail)
 	}
@@ -230,7 +243,10 @@ func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
 	hasCaller := call.sender == "" && !call.isTimer
 	wantFinal := call.isFront || call.replied
 	wantHeard := wantFinal || hasCaller
-	if heard, final := t.Heard(); heard != wantHeard || final != wantFinal {
+	heard, final := t.Heard()
+	call.saysFinal = final
+	isRight := heard == wantHeard && final == wantFinal
+	if !isRight && !call.isTied() { // a removal ends after its tied calls, so checkCancellations checks these
 		c.w.fail("answer", "call %s has heard=%t and final=%t, want %t and %t", k.id, heard, final, wantHeard, wantFinal)
 	}
 	callerHasError := hasCaller && call.declined && !c.detached[k.id]
@@ -250,7 +266,10 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0 && c.state.Level >= objectsLevel
 	var left []string
 	for _, k := range c.calls {
-		isTied, isOwn := k.call.name != "" || k.call.request != nil, k.call.sender == k.namespace
+		isTied, isOwn := k.call.isTied(), k.call.sender == k.namespace
+		if removes && isOwn && k.namespace == by.namespace {
+			k.call.orphaned = true
+		}
 		switch {
 		case k.namespace != by.namespace:
 		case removes && isTied, closes && isOwn, endsTimers && k.call.isTimer:
@@ -277,6 +296,9 @@ func (c *checker) checkCancellations() {
 	for _, k := range c.cancelled {
 		if k.call.mustEnd == "" && !k.call.stopped {
 			c.w.fail("timer", "call %s was cancelled without a reason", k.id)
+		}
+		if !k.call.stopped && k.call.unwanted && !k.call.saysFinal && c.deployments.of(k.namespace) != nil {
+			c.w.fail("timer", "selections do not leave out call %s, which its object has ended", k.id)
 		}
 		if k.call.unwanted {
 			c.w.stats.Unwanted++

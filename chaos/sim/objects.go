@@ -41,6 +41,7 @@ const (
 const (
 	opForce    = "force"
 	opCancel   = "cancel"
+	opDetach   = "detach" // as a caller does who stops waiting
 	opRetry    = "retry"
 	opRetryAll = "retry-all" // retries each failed or cancelled call, as a selection does
 	opRemove   = "remove"
@@ -131,7 +132,7 @@ func (d *planner) addOperation(at time.Duration, namespace string) {
 	id, pattern := fmt.Sprint("x", d.ids), oneOf(d, "o-*", "s-1*", "s-*")
 	switch k := d.below(32); {
 	case k < 16:
-		d.add(Event{At: at, Do: doOperate, Op: oneOf(d, opCancel, opCancel, opRetry, opRetry, opRemove, opRemove, opRetryAll), N: int64(d.below(100))})
+		d.add(Event{At: at, Do: doOperate, Op: oneOf(d, opCancel, opCancel, opDetach, opRetry, opRetry, opRemove, opRemove, opRetryAll), N: int64(d.below(100))})
 	case k < 22:
 		d.add(Event{At: at, Do: doSubmit, ID: id, NS: namespace, Op: oneOf(d, opDrop, opDropAll, opRestore), N: 1})
 	case k < 23:
@@ -266,6 +267,8 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 		case e.ID != "" && e.ID != k.id:
 		case e.Op == opCancel && k.final == 0:
 			list = append(list, &scheduler.Cancel{ID: k.id})
+		case e.Op == opDetach && k.final == 0 && w.checker.state.Level >= objectsLevel:
+			list = append(list, &scheduler.Detach{ID: k.id})
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
 			selected := e.Op == opRetryAll && w.checker.state.Level >= objectsLevel
 			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: selected})
