@@ -25,7 +25,7 @@ func (o *Order) Place() {
 	fmt.Println("placed")
 	o.Status = "reserving"
 	farm.SendWith(farm.Task{ID: "reserve", Namespace: "order-stock", Call: "Order.Reserve", Delay: -time.Second}, farm.Needs{})
-	farm.SendWith(farm.Task{ID: "remind", Namespace: farm.Namespace(), Call: "Order.Remind", Delay: time.Hour}, farm.Needs{})
+	farm.To(farm.Namespace()).Named("reminder").After(time.Hour).Send((*Order).Remind)
 }
 
 func (o *Order) Reserve() error { return errors.New("out of stock") }
@@ -53,7 +53,7 @@ func TestPagesExplainAnObject(t *testing.T) {
 	b.see("#failed", "out of stock")
 	b.see("#deployment", "version 1 of the deployment order-*")
 	b.see("#variables", "reserving")
-	b.see("#timers", "Order.Remind")
+	b.see("#timers", "Order.Remind (timer reminder)")
 	b.see("#latest", "Order.Place v1")
 	b.audit("object")
 	b.open("tasks?method=Order.Reserve")

@@ -130,7 +130,7 @@ type MethodCounts struct {
 	Mean, Longest time.Duration // of an attempt; 0 if that is not known
 }
 
-// CountCalls returns the recent figures of the deployment with exactly this pattern. Errors include errors.ErrUnsupported if the
+// CountCalls returns the recent figures of the deployments that a pattern includes. Errors include errors.ErrUnsupported if the
 // leader runs an older version of farm.
 func (c *Client) CountCalls(ctx context.Context, pattern string) (*CallCounts, error) {
 	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}})

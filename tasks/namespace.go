@@ -175,7 +175,7 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
-// before. Its timers stay, and can create it again; from feature level 8, Drop logs a warning that names them. So do Restore
+// before. Its timers without a name stay, and can create it again; from feature level 8, Drop logs a warning that names them. So do Restore
 // and Fork, which neither change nor copy timers.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name}}})

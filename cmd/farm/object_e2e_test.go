@@ -27,6 +27,13 @@ func (o *Order) Place() {
 
 func (o *Order) Reserve() error { return errors.New("out of stock") }
 
+func (o *Order) Ask() {
+	farm.To("order-stock").Reply((*Order).Told).Send((*Order).Reserve)
+	farm.To(farm.Namespace()).Named("expiry").After(time.Hour).Send((*Order).Remind)
+}
+
+func (o *Order) Told(farm.Reply[struct{}]) {}
+
 func (o *Order) Remind() { fmt.Println("reminded") }
 `
 
@@ -50,9 +57,10 @@ func TestToolsExplainAnObject(t *testing.T) {
 	f.expect("submit --ns order-17 --call Order.Remind", 0)
 
 	shown := f.expect("ns show order-17", 0, `"reserving"`, "remind  Order.Remind", "Order.Place v1", "Order.Reserve v1 in order-stock", "out of stock")
-	if strings.Count(shown.out, "\n") != 2 {
-		t.Errorf("standard output has more than the type and its field: %q", shown.out)
+	if !strings.Contains(shown.out, "out of stock") {
+		t.Errorf("standard output lacks the failed message: %q", shown.out)
 	}
+	f.expect("task list --state failed", 0, "out of stock\tOrder.Reserve v1\n")
 	f.expect("ns show order-stock", exitFailed, "out of stock")
 	prints("ns show -o {{.activity.timer_count}} order-17", "1\n")
 	prints("task list --method Order.Reserve -o {{.id}}:{{.method}}:{{.deployment_version}}", "reserve:Order.Reserve:1\n")
@@ -69,4 +77,11 @@ func TestToolsExplainAnObject(t *testing.T) {
 	f.expect("ns remove --cancel order-17", 0, "has cancelled "+timer)
 	prints("task list --state queued", "")
 	f.expect("restore --ns order-17 saved", 0, timer, "order-17 has no timer")
+
+	f.expect("call --messages order-20 Order.Ask", 0)
+	if out := f.expect("ns show order-20", 0, "Order.Remind (timer expiry)").out; strings.Contains(out, "failed") {
+		t.Errorf("a request with a reply counts as a failed message: %s", out)
+	}
+	f.expect("ns remove order-20", 0)
+	prints("task list --state queued", "")
 }

@@ -2,6 +2,7 @@ package taskindex
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -93,7 +94,7 @@ func (r *reader) countCalls(pattern string) *api.Reply {
 			}
 			counts.Partial = counts.Partial || len(period.methods) == maxCountedMethods
 			for method, tally := range period.methods {
-				if method.pattern == pattern {
+				if included, _ := path.Match(pattern, method.pattern); included { // the deployment may have been widened
 					sums[method.name] = sums[method.name].plus(*tally)
 				}
 			}

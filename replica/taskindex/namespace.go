@@ -23,11 +23,10 @@ func appendConcerns(names []name, t *scheduler.TaskRecord) []name {
 	if !t.State.Final() {
 		return appendName(names, concernName, t.SentFrom())
 	}
-	if t.State != scheduler.Failed {
+	if t.State != scheduler.Failed || t.Answered() { // everyday answers would push the real failures out of the list
 		return names
 	}
-	isUnansweredCall := t.Method() != "" && !t.Answered()
-	if t.Parent != "" || isUnansweredCall {
+	if t.Parent != "" || t.Method() != "" {
 		names = appendName(names, concernName, t.Namespace)
 	}
 	return appendName(names, concernName, t.SentFrom())

@@ -72,6 +72,12 @@ func TestCallsOfTheLastHour(t *testing.T) {
 	if got := f.ask(call, nil).GetCallCounts(); !proto.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
+	for pattern, methods := range map[string]int{"a*": 2, "acct-1*": 0, "cart-*": 0} {
+		other := &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}}
+		if got := f.ask(other, nil).GetCallCounts(); len(got.Methods) != methods {
+			t.Errorf("%s has %v, want %d methods", pattern, got, methods)
+		}
+	}
 	if n := testing.AllocsPerRun(10, func() { f.index.data.tallyOf(f.state.Task("slow"), f.now) }); n > 0 {
 		t.Errorf("counting a call takes %v allocations", n)
 	}

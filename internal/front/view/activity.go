@@ -43,5 +43,10 @@ func MethodText(i *tasks.Info) string {
 	return fmt.Sprintf("%s v%d", i.Method, i.DeploymentVersion)
 }
 
-// WorkText is like MethodText, but also names the work of other tasks.
-func WorkText(i *tasks.Info) string { return cmp.Or(MethodText(i), i.Handler, i.Kind, "change") }
+// WorkText is like MethodText, but also names the work of other tasks, and adds the name of a timer.
+func WorkText(i *tasks.Info) string {
+	if i.Timer != "" {
+		return fmt.Sprintf("%s (timer %s)", MethodText(i), i.Timer)
+	}
+	return cmp.Or(MethodText(i), i.Handler, i.Kind, "change")
+}

@@ -43,7 +43,7 @@ func (a *actions) nsCommand() *cli.Command {
 			},
 			{
 				Name: "show", Usage: "show the content of a namespace", UsageText: "farm ns show [flags] NS", Flags: cmdline.ClientFlags(),
-				Description: "For a single namespace, standard error has its timers and failed messages. For an object it also has the values of small fields, and the latest calls. " +
+				Description: "For a single namespace, the report includes its timers and failed messages. For an object it also has the values of small fields, and the latest calls. " +
 					connect.SelectionHelp + " A line with its name then precedes the content of each namespace.",
 				Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 					return a.runNsShow(ctx, conn, args[0], c.Bool("json"))
@@ -132,7 +132,7 @@ func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentIn
 func (a *actions) nsRemoveCommand() *cli.Command {
 	return &cli.Command{
 		Name: "remove", Aliases: []string{"rm"}, Usage: "remove namespaces with their content", UsageText: "farm ns remove [flags] NS...",
-		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. Without --cancel, the timers stay and " +
+		Description: "Tasks that you have already submitted to the namespace finish first, except for timers. Named timers end with the namespace. Without --cancel, the other timers stay and " +
 			"can create the namespace again, so the command names them. " + connect.SelectionHelp,
 		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "cancel", Usage: "cancel the timers of the namespace in the same commit"}),
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/base/text/present"
+	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/tasks"
 )
@@ -22,8 +24,7 @@ const (
 	maxDetailBytes = 160     // of a value or an error in a row
 )
 
-// showOne shows a single namespace with its activity. Scripts read the variables from standard output, so the rest goes to
-// standard error.
+// showOne shows a single namespace with its activity.
 func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name string, asJSON bool) error {
 	ns := conn.Namespace(name)
 	n, missing := ns.Show(ctx)
@@ -34,8 +35,10 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
+	var out io.Writer = a.io.Out
 	switch {
-	case missing != nil: // its first call may have failed, or it has left timers
+	case missing != nil: // the activity explains the error: its first call may have failed, or it has left timers
+		out = a.io.Err
 	case asJSON:
 		object := view.Namespace(n)
 		object.Activity = view.Activity(activity)
@@ -50,11 +53,11 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 		}
 		a.printNamespace(n, deployment)
 		if activity.IsObject() {
-			a.printSection("values", valueRows(ctx, ns, n.Variables))
+			printSection(a.io.Out, "values", valueRows(ctx, ns, n.Variables))
 		}
 	}
 	if activity != nil {
-		a.printActivity(name, activity)
+		a.printActivity(out, name, activity)
 	}
 	return missing
 }
@@ -72,7 +75,7 @@ func valueRows(ctx context.Context, ns *tasks.Namespace, fields []tasks.Variable
 	return rows
 }
 
-func (a *actions) printActivity(name string, activity *tasks.NamespaceActivity) {
+func (a *actions) printActivity(out io.Writer, name string, activity *tasks.NamespaceActivity) {
 	timers := taskRows(name, activity.Timers)
 	if more := activity.TimerCount - len(timers); more > 0 {
 		timers = append(timers, fmt.Sprintf(`and %d more: see "farm task list --ns %s --state queued"`, more, name))
@@ -80,19 +83,19 @@ func (a *actions) printActivity(name string, activity *tasks.NamespaceActivity) 
 	if len(timers) == 0 && activity.IsObject() {
 		timers = []string{"none"}
 	}
-	a.printSection("timers", timers)
+	printSection(out, "timers", timers)
 	if activity.IsObject() {
-		a.printSection("first unfinished calls and messages", taskRows(name, activity.Unfinished))
-		a.printSection("latest calls", taskRows(name, activity.Latest))
+		printSection(out, "first unfinished calls and messages", taskRows(name, activity.Unfinished))
+		printSection(out, "latest calls", taskRows(name, activity.Latest))
 	}
-	a.printSection("latest failed messages and calls", taskRows(name, activity.Failed))
+	printSection(out, "latest failed messages and calls", taskRows(name, activity.Failed))
 	if activity.Indexing && activity.IsObject() {
 		a.io.Message("the leader is still reading its finished tasks, so older ones are missing")
 	}
 }
 
 // printSection aligns rows with tabs below a title. It prints nothing if there are no rows.
-func (a *actions) printSection(title string, rows []string) {
+func printSection(out io.Writer, title string, rows []string) {
 	if len(rows) == 0 {
 		return
 	}
@@ -102,7 +105,7 @@ func (a *actions) printSection(title string, rows []string) {
 		fmt.Fprintf(w, "\n  %s", strings.TrimRight(row, "\t"))
 	}
 	_ = w.Flush() // a builder never fails
-	a.io.Lines("\n" + title + ":" + b.String())
+	fmt.Fprintf(out, "\n%s:%s\n", title, console.Visible(b.String()))
 }
 
 // taskRows describes tasks that concern the given namespace.

@@ -45,7 +45,7 @@ func (a *actions) taskLsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
-			"A terminal shows the method of each call with the version that ran; scripts get them with -o '{{.method}} {{.deployment_version}}'.",
+			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
 				"Of the failed tasks in \"farm status\", unconfirmed selects the calls whose callers may know of the failure, and unheard the rest",
@@ -67,9 +67,12 @@ func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tas
 	if err != nil {
 		return err
 	}
-	const methodColumn = 3
 	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
-	showsMethods := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" }) // scripts count the columns
+	methodColumn := len(head) // scripts count the columns
+	if a.io.OutTerm {
+		methodColumn = slices.Index(head, "QUEUE")
+	}
+	showsMethods := slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" })
 	if showsMethods {
 		head = slices.Insert(head, methodColumn, "METHOD")
 	}
