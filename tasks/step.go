@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 )
 
 // StepOptions configure [View.Step]. All fields are optional.
@@ -97,7 +99,17 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	case t.Job != "" || t.expiresEarly(): // the record of the task remembers a failed message that has expired
 		return fmt.Errorf("%w: a step that includes its messages belongs to no job, and is kept for at least 7 days", ErrInvalid)
 	}
-	return v.c.conn.Require(ctx, feature.StepMessages)
+	if err := v.c.conn.Require(ctx, feature.StepMessages); err != nil {
+		return err
+	}
+	if kinds.ReceiverOf(t.Call) == "" {
+		return nil
+	}
+	// The role call cannot read messages. After the call, that refusal would look as if nothing had happened.
+	if _, err := v.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: &api.ListMessages{}}}, false); err != nil {
+		return fmt.Errorf("ask for messages: %w", err)
+	}
+	return nil
 }
 
 // Exec executes a cell in each namespace and waits for all. The tasks are in the order of the view,

@@ -191,7 +191,7 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 				if path == "submit" && work.IsFolder(args[0]) {
 					return cmdline.UsageErrorf("submit: %q comes after the folder; farm's flags go before it, and those of the program after --", arg)
 				}
-				return cmdline.UsageErrorf("%s: %q comes after the arguments; flags go before them (put -- before arguments that begin with a dash)", path, arg)
+				return cmdline.UsageErrorf("%s: %q comes after the arguments; flags go before them (if an argument begins with a dash, put -- before the first argument)", path, arg)
 			}
 		}
 		return next(c)

@@ -85,9 +85,10 @@ func (f deployFolder) checkCallCommand() {
 func (f deployFolder) checkNarrowToken(addr string) {
 	token := strings.TrimSpace(f.expect("token create --role call --ns cart-eu-9 web", 0).out)
 	for line, want := range map[string]string{
-		"call cart-eu-9 Add 17":     `["17"]`,
-		"call list-1 Total":         "does not apply",
-		"deployment show cart-eu-*": "role call",
+		"call cart-eu-9 Add 17":            `["17"]`,
+		"call --messages cart-eu-9 Add 18": "role call",
+		"call list-1 Total":                "does not apply",
+		"deployment show cart-eu-*":        "role call",
 	} {
 		cmd := farmProcess(f.Context(), f.TempDir(), strings.Fields(line)...)
 		cmd.Env = append(cmd.Env, "FARM_ADDR="+addr, "FARM_TOKEN="+token)
@@ -95,6 +96,7 @@ func (f deployFolder) checkNarrowToken(addr string) {
 			f.Errorf("%s: %s, %v; want %s", line, out, err, want)
 		}
 	}
+	f.expect("get cart-eu-9 Items", 0, `["17"]`)
 }
 
 func (f deployFolder) checkCellWarnings() {
