@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/awaited"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 )
 
@@ -22,6 +23,35 @@ const (
 
 // isPartOfFailed reports whether the state of a filter selects only some of the failed tasks.
 func (s State) isPartOfFailed() bool { return s == Unheard || s == Unconfirmed }
+
+// searchUnheardAmongFailed answers a search for Unheard with a leader that lacks this state. Such a leader does not say who has
+// heard a failure, so all calls of methods are left out, except for messages and timers.
+func (c *Client) searchUnheardAmongFailed(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
+	hasCallers, err := c.conn.Has(ctx, feature.Deployments)
+	if err != nil {
+		return nil, err
+	}
+	q.List.State = string(Failed)
+	if !hasCallers {
+		return c.askIndex(ctx, q)
+	}
+	if q.Count {
+		q.Count, q.List.Limit = false, maxPage
+	}
+	page, err := c.askIndex(ctx, q)
+	if err != nil || page == nil {
+		return nil, err
+	}
+	failed := len(page.Tasks)
+	page.Tasks = slices.DeleteFunc(page.Tasks, func(t *api.Task) bool {
+		return t.Kind == string(kinds.Program) && t.Namespace != "" && t.Parent == ""
+	})
+	if len(page.Tasks) < failed {
+		warnOnce("the leader runs an older version, so the state unheard leaves out all methods that clients or schedules have called")
+	}
+	page.Count, page.Examined = uint64(len(page.Tasks)), max(page.Examined, uint64(failed))
+	return page, nil
+}
 
 // RetriedAnswers counts the tasks of a selection for which Info.Heard is true.
 type RetriedAnswers struct {

@@ -8,7 +8,6 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 )
@@ -56,15 +55,6 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	q := &api.ListTasks{Namespace: f.Namespace, Job: f.Job, Parent: f.Parent, By: f.By, State: string(f.State), Queue: f.Queue, Key: f.Key, Needs: label.Capabilities(f.Labels)}
-	if f.State == Unheard { // older leaders do not know this state, but without deployments it has all failed tasks
-		hasCalls, err := c.conn.Has(ctx, feature.Deployments)
-		if err != nil {
-			return nil, err
-		}
-		if !hasCalls {
-			q.State = string(Failed)
-		}
-	}
 	if f.Handler != "" {
 		q.Needs = append(q.Needs, kinds.HandlerPrefix+f.Handler)
 	}

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -81,6 +82,14 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 	list.From, list.Limit, list.Brief = cursor, wireLimit(f.Limit), mode != searchWhole
 	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method,
 		Worker: f.Worker, Cause: f.Cause, Text: f.ErrorText, Waiting: f.Waiting, Since: wireBound(f.Since), Until: wireBound(f.Until)}
+	found, err := c.askIndex(ctx, q)
+	if f.State == Unheard && errors.Is(err, ErrInvalid) { // an older leader refuses this state; any other refusal will recur
+		return c.searchUnheardAmongFailed(ctx, q)
+	}
+	return found, err
+}
+
+func (c *Client) askIndex(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
 	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}})
 	return r.GetTasks(), err
 }
