@@ -3703,6 +3703,7 @@ type Signature struct {
 	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`                                 // for people, such as "(to string, n int) error"
 	IsString      []bool                 `protobuf:"varint,3,rep,packed,name=is_string,json=isString,proto3" json:"is_string,omitempty"` // for each parameter of a call; for a variadic one it describes the elements
 	Variadic      bool                   `protobuf:"varint,4,opt,name=variadic,proto3" json:"variadic,omitempty"`
+	Nullable      []bool                 `protobuf:"varint,5,rep,packed,name=nullable,proto3" json:"nullable,omitempty"` // like is_string: whether the JSON null has a meaning for the type
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3763,6 +3764,13 @@ func (x *Signature) GetVariadic() bool {
 		return x.Variadic
 	}
 	return false
+}
+
+func (x *Signature) GetNullable() []bool {
+	if x != nil {
+		return x.Nullable
+	}
+	return nil
 }
 
 // ListMethods returns the pattern, version, type, methods and signatures of a namespace's deployment. It needs only the
@@ -18511,12 +18519,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x05slots\x18v \x01(\rR\x05slots\x122\n" +
 	"\n" +
 	"signatures\x18w \x03(\v2\x12.farm.v1.SignatureR\n" +
-	"signatures\"p\n" +
+	"signatures\"\x8c\x01\n" +
 	"\tSignature\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1b\n" +
 	"\tis_string\x18\x03 \x03(\bR\bisString\x12\x1a\n" +
-	"\bvariadic\x18\x04 \x01(\bR\bvariadic\"+\n" +
+	"\bvariadic\x18\x04 \x01(\bR\bvariadic\x12\x1a\n" +
+	"\bnullable\x18\x05 \x03(\bR\bnullable\"+\n" +
 	"\vListMethods\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"G\n" +
 	"\x0eDeploymentList\x125\n" +

@@ -56,6 +56,7 @@ type Signature struct {
 	// IsString has an element for each parameter except a first context, which reports whether the underlying type is
 	// string. For a variadic parameter it describes the elements.
 	IsString []bool
+	Nullable []bool // like IsString: whether the type can be nil, or reads its JSON itself
 	Variadic bool
 }
 
@@ -146,7 +147,7 @@ func newDeployment(d *api.Deployment) *DeploymentInfo {
 		}
 	}
 	for _, s := range d.GetSignatures() {
-		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Variadic: s.Variadic}
+		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic}
 	}
 	for _, earlier := range d.GetEarlier() {
 		i.Earlier = append(i.Earlier, newDeployment(earlier))

@@ -73,6 +73,8 @@ func (f deployFolder) checkCallCommand() {
 	f.expect("call cart-eu-2 Add", 0, `["1"]`)
 	f.expect("call cart-eu-1 Echo 1.10 -9007199254740993 true", 0, `"1.10 -9007199254740993 bool"`)
 	f.expect("call cart-eu-1 Echo a 1 word", exitUsage, "argument 3", "text needs double quotes")
+	f.expect("call cart-eu-1 Echo a null 1", exitUsage, "argument 2", "cannot be null")
+	f.expect("call cart-eu-1 Echo null 1 null", 0, "null 1 ")
 	f.expect("call cart-eu-1 Echo a 1,2", exitUsage, "it takes 3, and the call has 2")
 	f.expect("call cart-eu-1 Add \xff", exitUsage, "UTF-8")
 	f.expect("call cart-eu-1,list-1 Add tea", exitUsage, "another method in list-1")

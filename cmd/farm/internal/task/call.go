@@ -129,6 +129,8 @@ func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call met
 			values[i] = string(quoted)
 		} else if err := datafile.CheckJSON(word); err != nil {
 			return call, cmdline.UsageErrorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
+		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] { // jq prints that for a missing field, and it would become 0
+			return call, cmdline.UsageErrorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
 		}
 	}
 	if s.Variadic {

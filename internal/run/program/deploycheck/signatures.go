@@ -2,6 +2,7 @@ package deploycheck
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"farm/internal/program/schema"
@@ -11,6 +12,7 @@ import (
 type Signature struct {
 	Method, Text string
 	IsString     []bool
+	Nullable     []bool
 	Variadic     bool
 }
 
@@ -26,6 +28,8 @@ func Signatures(d *schema.Description) (list []Signature) {
 	return list
 }
 
+var nullableKinds = []schema.Kind{schema.KindPointer, schema.KindSlice, schema.KindMap, schema.KindInterface}
+
 func signatureOf(d *schema.Description, receiver string, m schema.Method) Signature {
 	s := Signature{Method: receiver + "." + m.Name, Variadic: m.Variadic && len(m.Params) > 0}
 	var texts []string
@@ -35,6 +39,7 @@ func signatureOf(d *schema.Description, receiver string, m schema.Method) Signat
 			t, dots = d.Types[t.Elem], "..."
 		}
 		s.IsString = append(s.IsString, t.Kind == "string")
+		s.Nullable = append(s.Nullable, t.OwnJSON || slices.Contains(nullableKinds, t.Kind))
 		texts = append(texts, dots+t.Text)
 	}
 	s.Text = cmp.Or(m.Signature, "("+strings.Join(texts, ", ")+")")
