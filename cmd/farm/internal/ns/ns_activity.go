@@ -35,7 +35,7 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	var out io.Writer = a.io.Out
+	out := a.io.Out
 	switch {
 	case missing != nil: // the activity explains the error: its first call may have failed, or it has left timers
 		out = a.io.Err
