@@ -398,6 +398,7 @@ type Call struct {
 	//	*Call_ListChanges
 	//	*Call_GetActivity
 	//	*Call_CountCalls
+	//	*Call_Detach
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
 	//	*Call_Get
@@ -631,6 +632,15 @@ func (x *Call) GetCountCalls() *CountCalls {
 	if x != nil {
 		if x, ok := x.Op.(*Call_CountCalls); ok {
 			return x.CountCalls
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetDetach() *Detach {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Detach); ok {
+			return x.Detach
 		}
 	}
 	return nil
@@ -1165,6 +1175,10 @@ type Call_CountCalls struct {
 	CountCalls *CountCalls `protobuf:"bytes,126,opt,name=count_calls,json=countCalls,proto3,oneof"`
 }
 
+type Call_Detach struct {
+	Detach *Detach `protobuf:"bytes,127,opt,name=detach,proto3,oneof"`
+}
+
 type Call_ListMapTasks struct {
 	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
 }
@@ -1400,6 +1414,8 @@ func (*Call_ListChanges) isCall_Op() {}
 func (*Call_GetActivity) isCall_Op() {}
 
 func (*Call_CountCalls) isCall_Op() {}
+
+func (*Call_Detach) isCall_Op() {}
 
 func (*Call_ListMapTasks) isCall_Op() {}
 
@@ -4696,6 +4712,51 @@ func (x *Cancel) GetId() string {
 	return ""
 }
 
+// Detach says that the client has stopped waiting for the call of a deployed method. From feature level 8.
+type Detach struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Detach) Reset() {
+	*x = Detach{}
+	mi := &file_farm_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Detach) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Detach) ProtoMessage() {}
+
+func (x *Detach) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Detach.ProtoReflect.Descriptor instead.
+func (*Detach) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Detach) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type GetTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4707,7 +4768,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4719,7 +4780,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4732,7 +4793,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetTask) GetId() string {
@@ -4775,7 +4836,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4787,7 +4848,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4800,7 +4861,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -4891,7 +4952,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4903,7 +4964,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4916,7 +4977,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -4971,7 +5032,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +5044,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +5057,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetKey) GetId() string {
@@ -5094,7 +5155,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5167,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5180,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5154,7 +5215,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5227,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5240,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5213,7 +5274,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5286,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5299,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5266,7 +5327,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5278,7 +5339,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5291,7 +5352,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5324,7 +5385,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5397,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5410,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5373,7 +5434,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5385,7 +5446,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5398,7 +5459,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5442,7 +5503,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5454,7 +5515,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5467,7 +5528,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5504,7 +5565,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5577,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5590,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5567,7 +5628,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5640,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5653,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5634,7 +5695,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5646,7 +5707,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5659,7 +5720,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -5690,7 +5751,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5702,7 +5763,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5715,7 +5776,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Finding) GetCode() string {
@@ -5764,7 +5825,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5837,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5850,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OpenJob) GetId() string {
@@ -5844,7 +5905,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +5917,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +5930,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6012,7 +6073,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6024,7 +6085,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6037,7 +6098,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6087,7 +6148,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6160,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6173,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FileID) GetPath() string {
@@ -6147,7 +6208,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6159,7 +6220,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6172,7 +6233,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SealJob) GetId() string {
@@ -6207,7 +6268,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6219,7 +6280,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6232,7 +6293,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetJob) GetId() string {
@@ -6275,7 +6336,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6287,7 +6348,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6300,7 +6361,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6356,7 +6417,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6368,7 +6429,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6442,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6410,7 +6471,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6422,7 +6483,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6435,7 +6496,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6471,7 +6532,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6544,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6557,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6560,7 +6621,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6572,7 +6633,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6585,7 +6646,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6621,7 +6682,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6633,7 +6694,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6646,7 +6707,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Receipt) GetKey() string {
@@ -6675,7 +6736,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6687,7 +6748,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6700,7 +6761,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListJobs) GetState() string {
@@ -6734,7 +6795,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6807,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6820,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -6787,7 +6848,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +6860,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +6873,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -6840,7 +6901,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6852,7 +6913,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6865,7 +6926,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -6971,7 +7032,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6983,7 +7044,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6996,7 +7057,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Task) GetId() string {
@@ -7538,7 +7599,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7611,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7624,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7621,7 +7682,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7633,7 +7694,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7646,7 +7707,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TaskError) GetKind() string {
@@ -7714,7 +7775,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7726,7 +7787,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7739,7 +7800,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -7930,7 +7991,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7942,7 +8003,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7955,7 +8016,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -7997,7 +8058,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8009,7 +8070,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8022,7 +8083,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8050,7 +8111,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8062,7 +8123,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8075,7 +8136,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8113,7 +8174,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8125,7 +8186,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8138,7 +8199,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Failure) GetTask() string {
@@ -8199,7 +8260,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8211,7 +8272,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8224,7 +8285,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -8280,7 +8341,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8292,7 +8353,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8305,7 +8366,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8343,7 +8404,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8355,7 +8416,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8368,7 +8429,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8445,7 +8506,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8457,7 +8518,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8470,7 +8531,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -8504,7 +8565,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8516,7 +8577,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8529,7 +8590,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -8598,7 +8659,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8610,7 +8671,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8623,7 +8684,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -8643,7 +8704,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8655,7 +8716,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8668,7 +8729,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -8699,7 +8760,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8711,7 +8772,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8724,7 +8785,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -8777,7 +8838,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8789,7 +8850,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8802,7 +8863,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 type Overview struct {
@@ -8827,7 +8888,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8839,7 +8900,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8852,7 +8913,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -8964,7 +9025,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8976,7 +9037,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8989,7 +9050,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9075,7 +9136,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9087,7 +9148,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9100,7 +9161,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -9155,7 +9216,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9167,7 +9228,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9180,7 +9241,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -9261,7 +9322,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9273,7 +9334,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9286,7 +9347,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -9343,7 +9404,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9355,7 +9416,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9368,7 +9429,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -9420,7 +9481,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9432,7 +9493,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9445,7 +9506,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -9548,7 +9609,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9560,7 +9621,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9573,7 +9634,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetWork) GetTask() string {
@@ -9595,7 +9656,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +9668,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +9681,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -9660,7 +9721,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9672,7 +9733,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9685,7 +9746,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9704,7 +9765,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9716,7 +9777,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9729,7 +9790,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -9751,7 +9812,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9763,7 +9824,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9776,7 +9837,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -9818,7 +9879,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9830,7 +9891,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9843,7 +9904,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ItemChange) GetName() string {
@@ -9882,7 +9943,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9894,7 +9955,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9907,7 +9968,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -9957,7 +10018,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9969,7 +10030,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9982,7 +10043,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10051,7 +10112,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10063,7 +10124,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10076,7 +10137,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10114,7 +10175,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10126,7 +10187,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10139,7 +10200,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Namespace) GetName() string {
@@ -10244,7 +10305,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10256,7 +10317,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10269,7 +10330,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -10300,7 +10361,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10312,7 +10373,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10325,7 +10386,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -10382,7 +10443,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10394,7 +10455,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10407,7 +10468,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -10437,7 +10498,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10449,7 +10510,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10462,7 +10523,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -10491,7 +10552,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10503,7 +10564,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10516,7 +10577,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -10558,7 +10619,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10570,7 +10631,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10583,7 +10644,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Declaration) GetName() string {
@@ -10672,7 +10733,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10684,7 +10745,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10697,7 +10758,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Job) GetId() string {
@@ -11085,7 +11146,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11097,7 +11158,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11110,7 +11171,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *JobWorker) GetId() string {
@@ -11168,7 +11229,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11180,7 +11241,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11193,7 +11254,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Straggler) GetJob() string {
@@ -11290,7 +11351,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11302,7 +11363,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11315,7 +11376,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *JobWait) GetCause() string {
@@ -11385,7 +11446,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11397,7 +11458,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11410,7 +11471,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -11430,7 +11491,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11442,7 +11503,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11455,7 +11516,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -11502,7 +11563,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11514,7 +11575,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11527,7 +11588,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Status) GetLeader() string {
@@ -11690,7 +11751,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11702,7 +11763,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11715,7 +11776,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -11756,7 +11817,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11768,7 +11829,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11781,7 +11842,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -11813,7 +11874,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11825,7 +11886,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11838,7 +11899,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Problem) GetKind() string {
@@ -11895,7 +11956,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11907,7 +11968,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11920,7 +11981,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -11961,7 +12022,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11973,7 +12034,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11986,7 +12047,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12039,7 +12100,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12051,7 +12112,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12064,7 +12125,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -12298,7 +12359,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12310,7 +12371,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12323,7 +12384,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -12375,7 +12436,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12387,7 +12448,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12400,7 +12461,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -12453,7 +12514,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12465,7 +12526,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12478,7 +12539,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 type FenceRequest struct {
@@ -12490,7 +12551,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12502,7 +12563,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12515,7 +12576,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -12534,7 +12595,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12546,7 +12607,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12559,7 +12620,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -12577,7 +12638,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12589,7 +12650,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12602,7 +12663,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type TidyReply struct {
@@ -12613,7 +12674,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12625,7 +12686,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12638,7 +12699,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -12653,7 +12714,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12665,7 +12726,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12678,7 +12739,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -12723,7 +12784,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12735,7 +12796,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12748,7 +12809,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12884,7 +12945,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12896,7 +12957,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12909,7 +12970,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SetAside) GetWork() string {
@@ -12958,7 +13019,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12970,7 +13031,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12983,7 +13044,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13022,7 +13083,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13034,7 +13095,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13047,7 +13108,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13134,7 +13195,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13146,7 +13207,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13159,7 +13220,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Output) GetTask() string {
@@ -13210,7 +13271,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13222,7 +13283,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13235,7 +13296,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Progress) GetTask() string {
@@ -13296,7 +13357,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13308,7 +13369,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13321,7 +13382,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -13437,7 +13498,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13449,7 +13510,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13462,7 +13523,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -13550,7 +13611,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13562,7 +13623,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13575,7 +13636,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -13631,7 +13692,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13643,7 +13704,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13656,7 +13717,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -13682,7 +13743,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13694,7 +13755,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13707,7 +13768,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -13747,7 +13808,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13759,7 +13820,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13772,7 +13833,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13899,7 +13960,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +13972,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +13985,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -13959,7 +14020,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14032,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13984,7 +14045,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14009,7 +14070,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14021,7 +14082,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14034,7 +14095,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 type Location struct {
@@ -14050,7 +14111,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14062,7 +14123,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14075,7 +14136,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Location) GetCluster() string {
@@ -14123,7 +14184,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14135,7 +14196,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14148,7 +14209,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14172,7 +14233,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14184,7 +14245,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14197,7 +14258,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14259,7 +14320,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14271,7 +14332,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14284,7 +14345,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Complete) GetTask() string {
@@ -14470,7 +14531,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14482,7 +14543,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14495,7 +14556,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -14552,7 +14613,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14564,7 +14625,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14577,7 +14638,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Item) GetKey() string {
@@ -14619,7 +14680,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14631,7 +14692,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14644,7 +14705,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -14678,7 +14739,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14690,7 +14751,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14703,7 +14764,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -14752,7 +14813,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14764,7 +14825,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14777,7 +14838,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Executable) GetArch() string {
@@ -14805,7 +14866,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14817,7 +14878,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14830,7 +14891,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -14865,7 +14926,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14877,7 +14938,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14890,7 +14951,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14926,7 +14987,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14938,7 +14999,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14951,7 +15012,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -14992,7 +15053,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15004,7 +15065,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15017,7 +15078,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15045,7 +15106,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15057,7 +15118,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15070,7 +15131,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15106,7 +15167,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15118,7 +15179,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15131,7 +15192,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15172,7 +15233,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15184,7 +15245,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15197,7 +15258,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15228,7 +15289,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15240,7 +15301,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15253,7 +15314,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -15431,7 +15492,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15443,7 +15504,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15456,7 +15517,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -15547,7 +15608,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15559,7 +15620,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15572,7 +15633,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Assign) GetTask() string {
@@ -15933,7 +15994,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15945,7 +16006,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15958,7 +16019,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16015,7 +16076,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16027,7 +16088,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16040,7 +16101,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16075,7 +16136,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16087,7 +16148,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16100,7 +16161,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16129,7 +16190,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16141,7 +16202,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16154,7 +16215,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16185,7 +16246,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16197,7 +16258,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16210,7 +16271,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16250,7 +16311,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16262,7 +16323,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16275,7 +16336,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16324,7 +16385,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16336,7 +16397,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16349,7 +16410,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16378,7 +16439,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16390,7 +16451,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16403,7 +16464,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16439,7 +16500,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16451,7 +16512,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16464,7 +16525,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -16501,7 +16562,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16513,7 +16574,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16526,7 +16587,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -16573,7 +16634,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16585,7 +16646,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16598,7 +16659,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Commit) GetId() string {
@@ -16641,7 +16702,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16653,7 +16714,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16666,7 +16727,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -16717,7 +16778,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16729,7 +16790,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16742,7 +16803,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -16784,7 +16845,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16796,7 +16857,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16809,7 +16870,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -16837,7 +16898,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16849,7 +16910,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16862,7 +16923,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -16895,7 +16956,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16907,7 +16968,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16920,7 +16981,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -16979,7 +17040,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16991,7 +17052,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17004,7 +17065,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17058,7 +17119,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17070,7 +17131,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17083,7 +17144,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 type RemoveRequest struct {
@@ -17095,7 +17156,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17107,7 +17168,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17120,7 +17181,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17141,7 +17202,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17153,7 +17214,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17166,7 +17227,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17198,7 +17259,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17210,7 +17271,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17223,7 +17284,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 type TrustReply struct {
@@ -17235,7 +17296,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17247,7 +17308,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17260,7 +17321,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17284,7 +17345,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17296,7 +17357,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17309,7 +17370,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Security) GetMode() string {
@@ -17362,7 +17423,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17374,7 +17435,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17387,7 +17448,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Token) GetId() string {
@@ -17493,7 +17554,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17505,7 +17566,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17518,7 +17579,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -17552,7 +17613,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17564,7 +17625,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17577,7 +17638,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -17596,7 +17657,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17608,7 +17669,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17621,7 +17682,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -17640,7 +17701,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17652,7 +17713,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17665,7 +17726,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -17687,7 +17748,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17699,7 +17760,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17712,7 +17773,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -17739,7 +17800,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17751,7 +17812,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17764,7 +17825,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RenewToken) GetId() string {
@@ -17784,7 +17845,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17796,7 +17857,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17809,7 +17870,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -17828,7 +17889,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17840,7 +17901,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17853,7 +17914,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -17877,7 +17938,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17889,7 +17950,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17902,7 +17963,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -17957,7 +18018,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17969,7 +18030,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17982,7 +18043,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18001,7 +18062,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18013,7 +18074,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18026,7 +18087,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18039,7 +18100,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18051,7 +18112,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18064,7 +18125,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18086,7 +18147,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18098,7 +18159,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18111,7 +18172,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18144,7 +18205,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18156,7 +18217,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18169,7 +18230,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18182,7 +18243,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18194,7 +18255,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18207,7 +18268,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -18226,7 +18287,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x8d\x1d\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x1d\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -18247,7 +18308,8 @@ const file_farm_proto_rawDesc = "" +
 	"\flist_changes\x18\xe0\x01 \x01(\v2\x14.farm.v1.ListChangesH\x00R\vlistChanges\x129\n" +
 	"\fget_activity\x18} \x01(\v2\x14.farm.v1.GetActivityH\x00R\vgetActivity\x126\n" +
 	"\vcount_calls\x18~ \x01(\v2\x13.farm.v1.CountCallsH\x00R\n" +
-	"countCalls\x12>\n" +
+	"countCalls\x12)\n" +
+	"\x06detach\x18\x7f \x01(\v2\x0f.farm.v1.DetachH\x00R\x06detach\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
 	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
@@ -18594,6 +18656,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\atimeout\x18\x02 \x01(\x03R\atimeout\"\x18\n" +
 	"\x06Cancel\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x18\n" +
+	"\x06Detach\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
 	"\aGetTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -19899,7 +19963,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 211)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 212)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -19942,180 +20006,181 @@ var file_farm_proto_goTypes = []any{
 	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
 	(*Wait)(nil),              // 39: farm.v1.Wait
 	(*Cancel)(nil),            // 40: farm.v1.Cancel
-	(*GetTask)(nil),           // 41: farm.v1.GetTask
-	(*ListTasks)(nil),         // 42: farm.v1.ListTasks
-	(*GetKey)(nil),            // 43: farm.v1.GetKey
-	(*SetKey)(nil),            // 44: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 45: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 46: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 47: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 48: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 49: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 50: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 51: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 52: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 53: farm.v1.CheckCode
-	(*Findings)(nil),          // 54: farm.v1.Findings
-	(*Finding)(nil),           // 55: farm.v1.Finding
-	(*OpenJob)(nil),           // 56: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 57: farm.v1.JobSpec
-	(*Here)(nil),              // 58: farm.v1.Here
-	(*FileID)(nil),            // 59: farm.v1.FileID
-	(*SealJob)(nil),           // 60: farm.v1.SealJob
-	(*GetJob)(nil),            // 61: farm.v1.GetJob
-	(*LimitJob)(nil),          // 62: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 63: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 64: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 65: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 66: farm.v1.JobLimits
-	(*Receipt)(nil),           // 67: farm.v1.Receipt
-	(*ListJobs)(nil),          // 68: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 69: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 70: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 71: farm.v1.StopWorker
-	(*Task)(nil),              // 72: farm.v1.Task
-	(*AttemptLog)(nil),        // 73: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 74: farm.v1.TaskError
-	(*Outcome)(nil),           // 75: farm.v1.Outcome
-	(*SlowStep)(nil),          // 76: farm.v1.SlowStep
-	(*InputError)(nil),        // 77: farm.v1.InputError
-	(*FailureList)(nil),       // 78: farm.v1.FailureList
-	(*Failure)(nil),           // 79: farm.v1.Failure
-	(*TaskList)(nil),          // 80: farm.v1.TaskList
-	(*InputRange)(nil),        // 81: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 82: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 83: farm.v1.GetActivity
-	(*Activity)(nil),          // 84: farm.v1.Activity
-	(*CountCalls)(nil),        // 85: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 86: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 87: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 88: farm.v1.GetOverview
-	(*Overview)(nil),          // 89: farm.v1.Overview
-	(*QueueActivity)(nil),     // 90: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 91: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 92: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 93: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 94: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 95: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 96: farm.v1.GetWork
-	(*TaskWork)(nil),          // 97: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 98: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 99: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 100: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 101: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 102: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 103: farm.v1.Variable
-	(*NamespaceList)(nil),     // 104: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 105: farm.v1.Namespace
-	(*History)(nil),           // 106: farm.v1.History
-	(*Version)(nil),           // 107: farm.v1.Version
-	(*ListMessages)(nil),      // 108: farm.v1.ListMessages
-	(*MessageList)(nil),       // 109: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 110: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 111: farm.v1.Declaration
-	(*Job)(nil),               // 112: farm.v1.Job
-	(*JobWorker)(nil),         // 113: farm.v1.JobWorker
-	(*Straggler)(nil),         // 114: farm.v1.Straggler
-	(*JobWait)(nil),           // 115: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 116: farm.v1.RemoveJob
-	(*JobList)(nil),           // 117: farm.v1.JobList
-	(*Status)(nil),            // 118: farm.v1.Status
-	(*Retention)(nil),         // 119: farm.v1.Retention
-	(*QueueRetention)(nil),    // 120: farm.v1.QueueRetention
-	(*Problem)(nil),           // 121: farm.v1.Problem
-	(*LimitUsage)(nil),        // 122: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 123: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 124: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 125: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 126: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 127: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 128: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 129: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 130: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 131: farm.v1.TidyReply
-	(*Mark)(nil),              // 132: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 133: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 134: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 135: farm.v1.WatchRequest
-	(*Event)(nil),             // 136: farm.v1.Event
-	(*Output)(nil),            // 137: farm.v1.Output
-	(*Progress)(nil),          // 138: farm.v1.Progress
-	(*FromWorker)(nil),        // 139: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 140: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 141: farm.v1.CheckpointReply
-	(*Use)(nil),               // 142: farm.v1.Use
-	(*Slots)(nil),             // 143: farm.v1.Slots
-	(*Hello)(nil),             // 144: farm.v1.Hello
-	(*Resources)(nil),         // 145: farm.v1.Resources
-	(*Usage)(nil),             // 146: farm.v1.Usage
-	(*LocateRequest)(nil),     // 147: farm.v1.LocateRequest
-	(*Location)(nil),          // 148: farm.v1.Location
-	(*Piece)(nil),             // 149: farm.v1.Piece
-	(*AttemptRef)(nil),        // 150: farm.v1.AttemptRef
-	(*Complete)(nil),          // 151: farm.v1.Complete
-	(*Condition)(nil),         // 152: farm.v1.Condition
-	(*Item)(nil),              // 153: farm.v1.Item
-	(*Manifest)(nil),          // 154: farm.v1.Manifest
-	(*Attachments)(nil),       // 155: farm.v1.Attachments
-	(*Executable)(nil),        // 156: farm.v1.Executable
-	(*OfferParts)(nil),        // 157: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 158: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 159: farm.v1.PutParts
-	(*PartsKept)(nil),         // 160: farm.v1.PartsKept
-	(*GetParts)(nil),          // 161: farm.v1.GetParts
-	(*PartsFound)(nil),        // 162: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 163: farm.v1.ToWorker
-	(*Instruction)(nil),       // 164: farm.v1.Instruction
-	(*Welcome)(nil),           // 165: farm.v1.Welcome
-	(*Assign)(nil),            // 166: farm.v1.Assign
-	(*Dependency)(nil),        // 167: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 168: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 169: farm.v1.TimerChange
-	(*Misfit)(nil),            // 170: farm.v1.Misfit
-	(*Load)(nil),              // 171: farm.v1.Load
-	(*Shared)(nil),            // 172: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 173: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 174: farm.v1.Stamp
-	(*Access)(nil),            // 175: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 176: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 177: farm.v1.Commit
-	(*ReadVariables)(nil),     // 178: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 179: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 180: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 181: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 182: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 183: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 184: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 185: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 186: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 187: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 188: farm.v1.TrustReply
-	(*Security)(nil),          // 189: farm.v1.Security
-	(*Token)(nil),             // 190: farm.v1.Token
-	(*CreateToken)(nil),       // 191: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 192: farm.v1.ListTokens
-	(*TokenList)(nil),         // 193: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 194: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 195: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 196: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 197: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 198: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 199: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 200: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 201: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 202: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 203: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 204: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 205: farm.v1.BackupData
-	nil,                       // 206: farm.v1.Work.ArgsEntry
-	nil,                       // 207: farm.v1.Work.FilesEntry
-	nil,                       // 208: farm.v1.Submit.ResourcesEntry
-	nil,                       // 209: farm.v1.JobSpec.FilesEntry
-	nil,                       // 210: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 211: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 212: farm.v1.Overview.TasksEntry
-	nil,                       // 213: farm.v1.TaskWork.FilesEntry
-	nil,                       // 214: farm.v1.Resources.CountedEntry
+	(*Detach)(nil),            // 41: farm.v1.Detach
+	(*GetTask)(nil),           // 42: farm.v1.GetTask
+	(*ListTasks)(nil),         // 43: farm.v1.ListTasks
+	(*GetKey)(nil),            // 44: farm.v1.GetKey
+	(*SetKey)(nil),            // 45: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 46: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 47: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 48: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 49: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 50: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 51: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 52: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 53: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 54: farm.v1.CheckCode
+	(*Findings)(nil),          // 55: farm.v1.Findings
+	(*Finding)(nil),           // 56: farm.v1.Finding
+	(*OpenJob)(nil),           // 57: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 58: farm.v1.JobSpec
+	(*Here)(nil),              // 59: farm.v1.Here
+	(*FileID)(nil),            // 60: farm.v1.FileID
+	(*SealJob)(nil),           // 61: farm.v1.SealJob
+	(*GetJob)(nil),            // 62: farm.v1.GetJob
+	(*LimitJob)(nil),          // 63: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 64: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 65: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 66: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 67: farm.v1.JobLimits
+	(*Receipt)(nil),           // 68: farm.v1.Receipt
+	(*ListJobs)(nil),          // 69: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 70: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 71: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 72: farm.v1.StopWorker
+	(*Task)(nil),              // 73: farm.v1.Task
+	(*AttemptLog)(nil),        // 74: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 75: farm.v1.TaskError
+	(*Outcome)(nil),           // 76: farm.v1.Outcome
+	(*SlowStep)(nil),          // 77: farm.v1.SlowStep
+	(*InputError)(nil),        // 78: farm.v1.InputError
+	(*FailureList)(nil),       // 79: farm.v1.FailureList
+	(*Failure)(nil),           // 80: farm.v1.Failure
+	(*TaskList)(nil),          // 81: farm.v1.TaskList
+	(*InputRange)(nil),        // 82: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 83: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 84: farm.v1.GetActivity
+	(*Activity)(nil),          // 85: farm.v1.Activity
+	(*CountCalls)(nil),        // 86: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 87: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 88: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 89: farm.v1.GetOverview
+	(*Overview)(nil),          // 90: farm.v1.Overview
+	(*QueueActivity)(nil),     // 91: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 92: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 93: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 94: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 95: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 96: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 97: farm.v1.GetWork
+	(*TaskWork)(nil),          // 98: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 99: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 100: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 101: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 102: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 103: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 104: farm.v1.Variable
+	(*NamespaceList)(nil),     // 105: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 106: farm.v1.Namespace
+	(*History)(nil),           // 107: farm.v1.History
+	(*Version)(nil),           // 108: farm.v1.Version
+	(*ListMessages)(nil),      // 109: farm.v1.ListMessages
+	(*MessageList)(nil),       // 110: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 111: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 112: farm.v1.Declaration
+	(*Job)(nil),               // 113: farm.v1.Job
+	(*JobWorker)(nil),         // 114: farm.v1.JobWorker
+	(*Straggler)(nil),         // 115: farm.v1.Straggler
+	(*JobWait)(nil),           // 116: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 117: farm.v1.RemoveJob
+	(*JobList)(nil),           // 118: farm.v1.JobList
+	(*Status)(nil),            // 119: farm.v1.Status
+	(*Retention)(nil),         // 120: farm.v1.Retention
+	(*QueueRetention)(nil),    // 121: farm.v1.QueueRetention
+	(*Problem)(nil),           // 122: farm.v1.Problem
+	(*LimitUsage)(nil),        // 123: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 124: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 125: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 126: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 127: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 128: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 129: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 130: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 131: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 132: farm.v1.TidyReply
+	(*Mark)(nil),              // 133: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 134: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 135: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 136: farm.v1.WatchRequest
+	(*Event)(nil),             // 137: farm.v1.Event
+	(*Output)(nil),            // 138: farm.v1.Output
+	(*Progress)(nil),          // 139: farm.v1.Progress
+	(*FromWorker)(nil),        // 140: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 141: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 142: farm.v1.CheckpointReply
+	(*Use)(nil),               // 143: farm.v1.Use
+	(*Slots)(nil),             // 144: farm.v1.Slots
+	(*Hello)(nil),             // 145: farm.v1.Hello
+	(*Resources)(nil),         // 146: farm.v1.Resources
+	(*Usage)(nil),             // 147: farm.v1.Usage
+	(*LocateRequest)(nil),     // 148: farm.v1.LocateRequest
+	(*Location)(nil),          // 149: farm.v1.Location
+	(*Piece)(nil),             // 150: farm.v1.Piece
+	(*AttemptRef)(nil),        // 151: farm.v1.AttemptRef
+	(*Complete)(nil),          // 152: farm.v1.Complete
+	(*Condition)(nil),         // 153: farm.v1.Condition
+	(*Item)(nil),              // 154: farm.v1.Item
+	(*Manifest)(nil),          // 155: farm.v1.Manifest
+	(*Attachments)(nil),       // 156: farm.v1.Attachments
+	(*Executable)(nil),        // 157: farm.v1.Executable
+	(*OfferParts)(nil),        // 158: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 159: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 160: farm.v1.PutParts
+	(*PartsKept)(nil),         // 161: farm.v1.PartsKept
+	(*GetParts)(nil),          // 162: farm.v1.GetParts
+	(*PartsFound)(nil),        // 163: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 164: farm.v1.ToWorker
+	(*Instruction)(nil),       // 165: farm.v1.Instruction
+	(*Welcome)(nil),           // 166: farm.v1.Welcome
+	(*Assign)(nil),            // 167: farm.v1.Assign
+	(*Dependency)(nil),        // 168: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 169: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 170: farm.v1.TimerChange
+	(*Misfit)(nil),            // 171: farm.v1.Misfit
+	(*Load)(nil),              // 172: farm.v1.Load
+	(*Shared)(nil),            // 173: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 174: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 175: farm.v1.Stamp
+	(*Access)(nil),            // 176: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 177: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 178: farm.v1.Commit
+	(*ReadVariables)(nil),     // 179: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 180: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 181: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 182: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 183: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 184: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 185: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 186: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 187: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 188: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 189: farm.v1.TrustReply
+	(*Security)(nil),          // 190: farm.v1.Security
+	(*Token)(nil),             // 191: farm.v1.Token
+	(*CreateToken)(nil),       // 192: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 193: farm.v1.ListTokens
+	(*TokenList)(nil),         // 194: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 195: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 196: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 197: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 198: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 199: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 200: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 201: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 202: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 203: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 204: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 205: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 206: farm.v1.BackupData
+	nil,                       // 207: farm.v1.Work.ArgsEntry
+	nil,                       // 208: farm.v1.Work.FilesEntry
+	nil,                       // 209: farm.v1.Submit.ResourcesEntry
+	nil,                       // 210: farm.v1.JobSpec.FilesEntry
+	nil,                       // 211: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 212: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 213: farm.v1.Overview.TasksEntry
+	nil,                       // 214: farm.v1.TaskWork.FilesEntry
+	nil,                       // 215: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -20123,336 +20188,337 @@ var file_farm_proto_depIdxs = []int32{
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
 	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
 	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	41,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	42,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	82,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	88,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	93,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	96,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	98,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	83,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	85,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	102, // 14: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	108, // 15: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	43,  // 16: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	44,  // 17: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	45,  // 18: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	46,  // 19: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	47,  // 20: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	48,  // 21: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	49,  // 22: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	50,  // 23: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	51,  // 24: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	52,  // 25: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	178, // 26: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	177, // 27: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	53,  // 28: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	56,  // 29: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	60,  // 30: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	61,  // 31: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	63,  // 32: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	62,  // 33: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	116, // 34: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	67,  // 35: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	68,  // 36: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	64,  // 37: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	65,  // 38: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	69,  // 39: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	33,  // 40: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	34,  // 41: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 42: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 43: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 44: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 45: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 46: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 47: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	28,  // 48: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	29,  // 49: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	26,  // 50: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	30,  // 51: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	31,  // 52: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	70,  // 53: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	71,  // 54: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 55: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	191, // 56: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	192, // 57: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	194, // 58: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	196, // 59: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	195, // 60: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	197, // 61: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	200, // 62: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	201, // 63: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	202, // 64: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	203, // 65: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	123, // 66: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 67: farm.v1.Reply.error:type_name -> farm.v1.Error
-	72,  // 68: farm.v1.Reply.task:type_name -> farm.v1.Task
-	80,  // 69: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	89,  // 70: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	94,  // 71: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	97,  // 72: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	99,  // 73: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	84,  // 74: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	86,  // 75: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	109, // 76: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	103, // 77: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	179, // 78: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	104, // 79: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	105, // 80: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	106, // 81: farm.v1.Reply.history:type_name -> farm.v1.History
-	54,  // 82: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	112, // 83: farm.v1.Reply.job:type_name -> farm.v1.Job
-	117, // 84: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	78,  // 85: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	67,  // 86: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	118, // 87: farm.v1.Reply.status:type_name -> farm.v1.Status
-	36,  // 88: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 89: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 90: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 91: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	27,  // 92: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	133, // 93: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 94: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	189, // 95: farm.v1.Reply.security:type_name -> farm.v1.Security
-	193, // 96: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	198, // 97: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 98: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 99: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	206, // 100: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	44,  // 101: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	207, // 102: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	81,  // 103: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 104: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 105: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 106: farm.v1.Submit.work:type_name -> farm.v1.Work
-	32,  // 107: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	208, // 108: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	155, // 109: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 110: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 111: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 112: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 113: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 114: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 115: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 116: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	25,  // 117: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	24,  // 118: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 119: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	28,  // 120: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	35,  // 121: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	35,  // 122: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	37,  // 123: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	35,  // 124: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	35,  // 125: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	38,  // 126: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	154, // 127: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	153, // 128: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	55,  // 129: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	57,  // 130: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	209, // 131: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	155, // 132: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	210, // 133: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	58,  // 134: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	59,  // 135: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	59,  // 136: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	74,  // 137: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	77,  // 138: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	77,  // 139: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	154, // 140: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	154, // 141: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	138, // 142: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	73,  // 143: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 144: farm.v1.Task.options:type_name -> farm.v1.Submit
-	154, // 145: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	211, // 146: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 147: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 148: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	76,  // 149: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	74,  // 150: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	146, // 151: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	74,  // 152: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	77,  // 153: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	77,  // 154: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	154, // 155: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 156: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	76,  // 157: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	74,  // 158: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	79,  // 159: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	74,  // 160: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	72,  // 161: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	81,  // 162: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	42,  // 163: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	72,  // 164: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	72,  // 165: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	72,  // 166: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	72,  // 167: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	87,  // 168: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	212, // 169: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	90,  // 170: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	91,  // 171: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	91,  // 172: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	91,  // 173: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	92,  // 174: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	91,  // 175: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	114, // 176: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	95,  // 177: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	146, // 178: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 179: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	213, // 180: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	155, // 181: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	100, // 182: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	101, // 183: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	154, // 184: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	105, // 185: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	110, // 186: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	111, // 187: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	153, // 188: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	107, // 189: farm.v1.History.versions:type_name -> farm.v1.Version
-	72,  // 190: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	57,  // 191: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	66,  // 192: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	115, // 193: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	114, // 194: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	113, // 195: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	112, // 196: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	124, // 197: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	133, // 198: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 199: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	189, // 200: farm.v1.Status.security:type_name -> farm.v1.Security
-	121, // 201: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	119, // 202: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	120, // 203: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	132, // 204: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	181, // 205: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	122, // 206: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	125, // 207: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	145, // 208: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	145, // 209: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	134, // 210: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	137, // 211: farm.v1.Event.output:type_name -> farm.v1.Output
-	138, // 212: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	72,  // 213: farm.v1.Event.task:type_name -> farm.v1.Task
-	144, // 214: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	151, // 215: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	150, // 216: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	150, // 217: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	137, // 218: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	138, // 219: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	143, // 220: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	140, // 221: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	142, // 222: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	154, // 223: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 224: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	154, // 225: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	150, // 226: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	150, // 227: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	145, // 228: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	214, // 229: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 230: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	153, // 231: farm.v1.Complete.put:type_name -> farm.v1.Item
-	75,  // 232: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 233: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	169, // 234: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	170, // 235: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	175, // 236: farm.v1.Complete.access:type_name -> farm.v1.Access
-	152, // 237: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	154, // 238: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	146, // 239: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	154, // 240: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	154, // 241: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	156, // 242: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	154, // 243: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	154, // 244: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	154, // 245: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	154, // 246: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	154, // 247: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 248: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 249: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 250: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	164, // 251: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	165, // 252: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	166, // 253: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	150, // 254: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	150, // 255: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	150, // 256: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	150, // 257: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	141, // 258: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	165, // 259: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	57,  // 260: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	171, // 261: farm.v1.Assign.load:type_name -> farm.v1.Load
-	172, // 262: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	154, // 263: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	167, // 264: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	168, // 265: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	145, // 266: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	155, // 267: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	154, // 268: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	153, // 269: farm.v1.Load.items:type_name -> farm.v1.Item
-	173, // 270: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	150, // 271: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	174, // 272: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	153, // 273: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	174, // 274: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	176, // 275: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	44,  // 276: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	153, // 277: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	175, // 278: farm.v1.Commit.access:type_name -> farm.v1.Access
-	43,  // 279: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	174, // 280: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	174, // 281: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	180, // 282: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	103, // 283: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 284: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	181, // 285: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	181, // 286: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 287: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	190, // 288: farm.v1.Security.token:type_name -> farm.v1.Token
-	190, // 289: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	190, // 290: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	199, // 291: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 292: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 293: farm.v1.Farm.One:input_type -> farm.v1.Call
-	135, // 294: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	204, // 295: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	139, // 296: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	147, // 297: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	149, // 298: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	157, // 299: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	159, // 300: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	161, // 301: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	126, // 302: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	161, // 303: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	128, // 304: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	130, // 305: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	182, // 306: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	183, // 307: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	185, // 308: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	184, // 309: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	187, // 310: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 311: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 312: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	136, // 313: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	205, // 314: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	163, // 315: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	148, // 316: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	149, // 317: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	158, // 318: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	160, // 319: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	162, // 320: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	127, // 321: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	162, // 322: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	129, // 323: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	131, // 324: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	124, // 325: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	186, // 326: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	186, // 327: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	186, // 328: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	188, // 329: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	311, // [311:330] is the sub-list for method output_type
-	292, // [292:311] is the sub-list for method input_type
-	292, // [292:292] is the sub-list for extension type_name
-	292, // [292:292] is the sub-list for extension extendee
-	0,   // [0:292] is the sub-list for field type_name
+	42,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	43,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	83,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	89,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	94,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	97,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	99,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	84,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	86,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	41,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	103, // 15: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	109, // 16: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	44,  // 17: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	45,  // 18: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	46,  // 19: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	47,  // 20: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	48,  // 21: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	49,  // 22: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	50,  // 23: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	51,  // 24: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	52,  // 25: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	53,  // 26: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	179, // 27: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	178, // 28: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	54,  // 29: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	57,  // 30: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	61,  // 31: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	62,  // 32: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	64,  // 33: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	63,  // 34: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	117, // 35: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	68,  // 36: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	69,  // 37: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	65,  // 38: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	66,  // 39: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	70,  // 40: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	33,  // 41: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	34,  // 42: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	13,  // 43: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	14,  // 44: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	20,  // 45: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	21,  // 46: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	22,  // 47: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	23,  // 48: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	28,  // 49: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	29,  // 50: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	26,  // 51: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	30,  // 52: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	31,  // 53: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	71,  // 54: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	72,  // 55: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 56: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	192, // 57: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	193, // 58: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	195, // 59: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	197, // 60: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	196, // 61: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	198, // 62: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	201, // 63: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	202, // 64: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	203, // 65: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	204, // 66: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	124, // 67: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 68: farm.v1.Reply.error:type_name -> farm.v1.Error
+	73,  // 69: farm.v1.Reply.task:type_name -> farm.v1.Task
+	81,  // 70: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	90,  // 71: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	95,  // 72: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	98,  // 73: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	100, // 74: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	85,  // 75: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	87,  // 76: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	110, // 77: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	104, // 78: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	180, // 79: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	105, // 80: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	106, // 81: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	107, // 82: farm.v1.Reply.history:type_name -> farm.v1.History
+	55,  // 83: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	113, // 84: farm.v1.Reply.job:type_name -> farm.v1.Job
+	118, // 85: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	79,  // 86: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	68,  // 87: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	119, // 88: farm.v1.Reply.status:type_name -> farm.v1.Status
+	36,  // 89: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 90: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 91: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 92: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	27,  // 93: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	134, // 94: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 95: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	190, // 96: farm.v1.Reply.security:type_name -> farm.v1.Security
+	194, // 97: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	199, // 98: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 99: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 100: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	207, // 101: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	45,  // 102: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	208, // 103: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	82,  // 104: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 105: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 106: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 107: farm.v1.Submit.work:type_name -> farm.v1.Work
+	32,  // 108: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	209, // 109: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	156, // 110: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 111: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 112: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 113: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 114: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 115: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 116: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 117: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	25,  // 118: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	24,  // 119: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 120: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	28,  // 121: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	35,  // 122: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	35,  // 123: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	37,  // 124: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	35,  // 125: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	35,  // 126: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	38,  // 127: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	155, // 128: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	154, // 129: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	56,  // 130: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	58,  // 131: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	210, // 132: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	156, // 133: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	211, // 134: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	59,  // 135: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	60,  // 136: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	60,  // 137: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	75,  // 138: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	78,  // 139: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	78,  // 140: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	155, // 141: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	155, // 142: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	139, // 143: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	74,  // 144: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 145: farm.v1.Task.options:type_name -> farm.v1.Submit
+	155, // 146: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	212, // 147: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 148: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 149: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	77,  // 150: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	75,  // 151: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	147, // 152: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	75,  // 153: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	78,  // 154: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	78,  // 155: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	155, // 156: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 157: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	77,  // 158: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	75,  // 159: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	80,  // 160: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	75,  // 161: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	73,  // 162: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	82,  // 163: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	43,  // 164: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	73,  // 165: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	73,  // 166: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	73,  // 167: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	73,  // 168: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	88,  // 169: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	213, // 170: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	91,  // 171: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	92,  // 172: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	92,  // 173: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	92,  // 174: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	93,  // 175: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	92,  // 176: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	115, // 177: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	96,  // 178: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	147, // 179: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 180: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	214, // 181: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	156, // 182: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	101, // 183: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	102, // 184: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	155, // 185: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	106, // 186: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	111, // 187: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	112, // 188: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	154, // 189: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	108, // 190: farm.v1.History.versions:type_name -> farm.v1.Version
+	73,  // 191: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	58,  // 192: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	67,  // 193: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	116, // 194: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	115, // 195: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	114, // 196: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	113, // 197: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	125, // 198: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	134, // 199: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 200: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	190, // 201: farm.v1.Status.security:type_name -> farm.v1.Security
+	122, // 202: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	120, // 203: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	121, // 204: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	133, // 205: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	182, // 206: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	123, // 207: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	126, // 208: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	146, // 209: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	146, // 210: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	135, // 211: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	138, // 212: farm.v1.Event.output:type_name -> farm.v1.Output
+	139, // 213: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	73,  // 214: farm.v1.Event.task:type_name -> farm.v1.Task
+	145, // 215: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	152, // 216: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	151, // 217: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	151, // 218: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	138, // 219: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	139, // 220: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	144, // 221: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	141, // 222: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	143, // 223: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	155, // 224: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 225: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	155, // 226: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	151, // 227: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	151, // 228: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	146, // 229: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	215, // 230: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 231: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	154, // 232: farm.v1.Complete.put:type_name -> farm.v1.Item
+	76,  // 233: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 234: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	170, // 235: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	171, // 236: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	176, // 237: farm.v1.Complete.access:type_name -> farm.v1.Access
+	153, // 238: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	155, // 239: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	147, // 240: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	155, // 241: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	155, // 242: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	157, // 243: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	155, // 244: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	155, // 245: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	155, // 246: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	155, // 247: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	155, // 248: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 249: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 250: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 251: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	165, // 252: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	166, // 253: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	167, // 254: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	151, // 255: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	151, // 256: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	151, // 257: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	151, // 258: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	142, // 259: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	166, // 260: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	58,  // 261: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	172, // 262: farm.v1.Assign.load:type_name -> farm.v1.Load
+	173, // 263: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	155, // 264: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	168, // 265: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	169, // 266: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	146, // 267: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	156, // 268: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	155, // 269: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	154, // 270: farm.v1.Load.items:type_name -> farm.v1.Item
+	174, // 271: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	151, // 272: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	175, // 273: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	154, // 274: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	175, // 275: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	177, // 276: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	45,  // 277: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	154, // 278: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	176, // 279: farm.v1.Commit.access:type_name -> farm.v1.Access
+	44,  // 280: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	175, // 281: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	175, // 282: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	181, // 283: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	104, // 284: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 285: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	182, // 286: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	182, // 287: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 288: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	191, // 289: farm.v1.Security.token:type_name -> farm.v1.Token
+	191, // 290: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	191, // 291: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	200, // 292: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 293: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 294: farm.v1.Farm.One:input_type -> farm.v1.Call
+	136, // 295: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	205, // 296: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	140, // 297: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	148, // 298: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	150, // 299: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	158, // 300: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	160, // 301: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	162, // 302: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	127, // 303: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	162, // 304: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	129, // 305: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	131, // 306: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	183, // 307: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	184, // 308: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	186, // 309: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	185, // 310: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	188, // 311: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 312: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 313: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	137, // 314: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	206, // 315: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	164, // 316: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	149, // 317: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	150, // 318: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	159, // 319: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	161, // 320: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	163, // 321: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	128, // 322: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	163, // 323: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	130, // 324: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	132, // 325: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	125, // 326: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	187, // 327: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	187, // 328: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	187, // 329: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	189, // 330: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	312, // [312:331] is the sub-list for method output_type
+	293, // [293:312] is the sub-list for method input_type
+	293, // [293:293] is the sub-list for extension type_name
+	293, // [293:293] is the sub-list for extension extendee
+	0,   // [0:293] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20473,6 +20539,7 @@ func file_farm_proto_init() {
 		(*Call_ListChanges)(nil),
 		(*Call_GetActivity)(nil),
 		(*Call_CountCalls)(nil),
+		(*Call_Detach)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
 		(*Call_Get)(nil),
@@ -20561,16 +20628,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[54].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[58].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[108].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[132].OneofWrappers = []any{
+	file_farm_proto_msgTypes[55].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[109].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[133].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[160].OneofWrappers = []any{
+	file_farm_proto_msgTypes[161].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -20582,14 +20649,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[178].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[179].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   211,
+			NumMessages:   212,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -36,7 +36,7 @@ var needed = map[string][]string{
 		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
 	},
 	"the nodes check the role call, and tell the answers to callers from other failures": {
-		"scheduler.RoleCall", "scheduler.MayCall", "scheduler.Retry.Selected", "scheduler.State.SetDetached", "scheduler.TaskRecord.Heard",
+		"scheduler.Detach", "scheduler.RoleCall", "scheduler.MayCall", "scheduler.Retry.Selected", "scheduler.State.SetDetached", "scheduler.TaskRecord.Heard",
 	},
 	"a node converts and checks the deployments of a service outside the scheduler": {
 		"scheduler.Deploy.Others", "scheduler.Deploy.Widens", "scheduler.State.ServiceOf",

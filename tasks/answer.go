@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -83,6 +84,21 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 			return yield(id, err)
 		})
 	}
+}
+
+// Detach tells the farm that this client has stopped waiting for the call of a deployed method. The call continues, and its
+// error will be Unconfirmed, so that an operator sees it. Run does that in the background when its context ends.
+//
+// Detach does nothing for finished calls and other tasks, or below feature level 8.
+func (c *Client) Detach(ctx context.Context, id string) error {
+	known, err := c.conn.SeemsToHave(ctx, feature.FinalAnswers)
+	if known {
+		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_Detach{Detach: &api.Detach{Id: id}}}, false)
+	}
+	if err != nil {
+		return fmt.Errorf("detach from %s: %w", id, err)
+	}
+	return nil
 }
 
 // noteDetached marks the call of a method in a request that does not wait, unless an interface of farm will wait for it.

@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/credential"
+	"farm/internal/work/awaited"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
@@ -242,6 +243,9 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
 	r, err := c.doTask(ctx, &t, msg, conn.SubmitCall(ctx, msg))
+	if err != nil && ctx.Err() != nil {
+		go awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
+	}
 	if err == nil {
 		err = checkKeyHolder(msg, r.GetTask())
 	}

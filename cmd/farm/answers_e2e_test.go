@@ -45,6 +45,15 @@ func (s tillShop) finalAnswers() {
 	s.wantFailures(1, 0)
 }
 
+func (s tillShop) leavingCallers() {
+	ctx, front := s.Context(), s.front("Till.Pay")
+	s.must(s.client.PauseQueue(ctx, tasks.DefaultQueue))
+	front.post("namespaces/till-left/call/Till.Pay?wait=1ms", "left", `["till-b", 1]`, http.StatusCreated, "queued")
+	s.must(s.client.ResumeQueue(ctx, tasks.DefaultQueue))
+	s.wantBalance("till-left", 0)
+	s.farm("task", "remove", "--ns", "till-left", "--state", "unconfirmed").has(s.T, 0, "removed 1 task")
+}
+
 func (s tillShop) roleCall() {
 	ctx, front := s.Context(), s.front("Till.Add,Till.File")
 	balances, err := tasks.CallEach[int](ctx, front.client.View("till-k1", "till-k2"), tasks.Method("Till.Add", 10))

@@ -104,7 +104,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		run  func(tillShop)
 	}{
 		{"answers", tillShop.answers}, // first, while the farm has no problem
-		{"final answers", tillShop.finalAnswers}, {"role call", tillShop.roleCall},
+		{"final answers", tillShop.finalAnswers}, {"leaving callers", tillShop.leavingCallers}, {"role call", tillShop.roleCall},
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
 		{"other version", tillShop.otherVersion},

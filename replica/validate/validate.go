@@ -59,6 +59,8 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)
 		}
 		return reference("task", c.ID)
+	case *scheduler.Detach:
+		return reference("task", c.ID)
 	case *scheduler.Cancel:
 		return reference("task", c.ID)
 	case *scheduler.PurgeTask:

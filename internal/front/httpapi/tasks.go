@@ -115,7 +115,7 @@ func (c *call) submit(t tasks.Task) error {
 		}
 	}
 	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
-	info, err := c.awaitTask(h.ID)
+	info, err := c.awaitTask(h.ID, t.Call)
 	if err != nil {
 		return err
 	}
@@ -142,13 +142,16 @@ func size(t tasks.Task) int {
 	return n
 }
 
-// awaitTask waits for a task if the request asks for that, and returns it.
-func (c *call) awaitTask(id string) (*tasks.Info, error) {
+// awaitTask waits for a task if the request asks for that, and returns it. submittedCall is Task.Call if this request has
+// submitted the task.
+func (c *call) awaitTask(id, submittedCall string) (*tasks.Info, error) {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
 		info, err = c.farm.Wait(budget.ForResults(ctx, c.reserveResult), id)
 		if info != nil {
 			err = nil // info has the error of the task
+		} else {
+			awaited.Leave(ctx, id, submittedCall, c.farm.Detach)
 		}
 		return err
 	})
@@ -164,7 +167,7 @@ func (c *call) getTask(id string) (*tasks.Info, error) {
 }
 
 func (c *call) answerAfterWait(id string) error {
-	info, err := c.awaitTask(id)
+	info, err := c.awaitTask(id, "")
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,12 @@
 // takes each call of a deployed method for detached unless the same request waits for it.
 package awaited
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"farm/internal/work/kinds"
+)
 
 type key struct{}
 
@@ -11,3 +16,16 @@ func Context(ctx context.Context) context.Context { return context.WithValue(ctx
 
 // In reports whether a context comes from Context.
 func In(ctx context.Context) bool { return ctx.Value(key{}) != nil }
+
+// leaveTimeout limits the last request of a caller that stops waiting.
+const leaveTimeout = 2 * time.Second
+
+// Leave calls detach for a task whose call names a method, even if the context has ended.
+func Leave(ctx context.Context, id, call string, detach func(context.Context, string) error) {
+	if kinds.ReceiverOf(call) == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	_ = detach(ctx, id) // the caller reports anyway that it lacks the outcome
+}

@@ -214,6 +214,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		if work.CancelInterrupted(ctx, conn, t.ID) {
 			a.io.Message("cancelled task %s", t.ID)
 		} else if h != nil && ctx.Err() != nil {
+			awaited.Leave(ctx, t.ID, t.Call, conn.Detach)
 			a.io.Message("could not cancel task %s, so it may still run", t.ID)
 		}
 		return err
