@@ -161,14 +161,15 @@ func withFreePorts(t *testing.T, script string) string {
 // needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
 // of the page ends with exitSkipped.
 var needsOfPages = map[string]string{
-	"methods.md":  allows + "program",
-	"deploy.md":   allows + "program && command -v curl && command -v jq",
-	"programs.md": allows + "program",
-	"commands.md": runsCommands,
-	"faq.md":      runsCommands,
-	"parallel.md": runsCommands,
-	"workers.md":  runsCommands + " && command -v python3",
-	"handlers.md": "command -v curl",
+	"methods.md":   allows + "program",
+	"deploy.md":    allows + "program && command -v curl && command -v jq",
+	"incidents.md": allows + "program",
+	"programs.md":  allows + "program",
+	"commands.md":  runsCommands,
+	"faq.md":       runsCommands,
+	"parallel.md":  runsCommands,
+	"workers.md":   runsCommands + " && command -v python3",
+	"handlers.md":  "command -v curl",
 }
 
 const (
@@ -228,7 +229,7 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
-		"workers", "handlers", "troubleshooting", "faq",
+		"workers", "handlers", "incidents", "troubleshooting", "faq",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
