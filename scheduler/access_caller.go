@@ -6,7 +6,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// A token with the role call changes an object only through the deployed methods. Its only command is a Submit, and it
+// A token with the role call changes an object only through the deployed methods. Its only commands are Submit and Detach, and it
 // sees only its own tasks.
 //
 // Most options would give it more power than that. A unique key can suppress a timer. A label, a resource or a backoff can

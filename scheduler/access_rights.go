@@ -137,6 +137,8 @@ func rightFor(c Command) Right {
 		return MayRun
 	case *KeepReceipt, *Deploy, *RemoveDeployment:
 		return MayRun
+	case *Detach:
+		return MayRun | MayCall
 	case *WorkerUp, *Complete, *SaveCheckpoint:
 		return MayWork | MayCompute
 	case *SetQueue:
@@ -154,6 +156,8 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	switch c := c.(type) {
 	case *Submit:
 		return s.coversSubmit(t, c)
+	case *Detach:
+		return t.CoversTask(s.Task(c.ID))
 	case *Cancel:
 		return t.CoversTask(s.Task(c.ID))
 	case *Retry:

@@ -103,6 +103,7 @@ const (
 	cmdRemoveDeployment = 173
 	cmdRemoving         = 174 // nothing, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89, 130 or 167
 	cmdRetrySelected    = 175 // Retry with Selected
+	cmdDetach           = 176
 	cmdDeployService    = 179 // Deploy with the fields of the level services
 	cmdNewest           = cmdTies
 )
@@ -688,6 +689,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 // types.
 func readPlain(t byte, r *wire.Reader) Command {
 	switch t {
+	case cmdDetach:
+		return &Detach{ID: r.String()}
 	case cmdCancel:
 		return &Cancel{ID: r.String()}
 	case cmdReplace:

@@ -167,6 +167,8 @@ func (s *State) Step(c Command) Result {
 		r = s.submit(c, s.access.actor)
 	case *Complete:
 		r = s.complete(c)
+	case *Detach:
+		r = s.detach(c)
 	case *Cancel:
 		r = s.cancel(c)
 	case *Return:
