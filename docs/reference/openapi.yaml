@@ -33,6 +33,7 @@ paths:
         - {name: namespace, in: query, schema: {type: string}}
         - {name: job, in: query, schema: {type: string}}
         - {name: handler, in: query, schema: {type: string}}
+        - {name: method, in: query, schema: {type: string}}
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
       responses:
