@@ -73,6 +73,8 @@ func (f deployFolder) checkCallCommand() {
 	f.expect("call cart-eu-2 Add", 0, `["1"]`)
 	f.expect("call cart-eu-1 Echo 1.10 -9007199254740993 true", 0, `"1.10 -9007199254740993 bool"`)
 	f.expect("call cart-eu-1 Echo a 1 word", exitUsage, "argument 3", "text needs double quotes")
+	f.expect("call cart-eu-1 Echo a null 1", exitUsage, "argument 2", "cannot be null")
+	f.expect("call cart-eu-1 Echo null 1 null", 0, "null 1 ")
 	f.expect("call cart-eu-1 Echo a 1,2", exitUsage, "it takes 3, and the call has 2")
 	f.expect("call cart-eu-1 Add \xff", exitUsage, "UTF-8")
 	f.expect("call cart-eu-1,list-1 Add tea", exitUsage, "another method in list-1")
@@ -85,9 +87,10 @@ func (f deployFolder) checkCallCommand() {
 func (f deployFolder) checkNarrowToken(addr string) {
 	token := strings.TrimSpace(f.expect("token create --role call --ns cart-eu-9 web", 0).out)
 	for line, want := range map[string]string{
-		"call cart-eu-9 Add 17":     `["17"]`,
-		"call list-1 Total":         "does not apply",
-		"deployment show cart-eu-*": "role call",
+		"call cart-eu-9 Add 17":            `["17"]`,
+		"call --messages cart-eu-9 Add 18": "role call",
+		"call list-1 Total":                "does not apply",
+		"deployment show cart-eu-*":        "role call",
 	} {
 		cmd := farmProcess(f.Context(), f.TempDir(), strings.Fields(line)...)
 		cmd.Env = append(cmd.Env, "FARM_ADDR="+addr, "FARM_TOKEN="+token)
@@ -95,6 +98,7 @@ func (f deployFolder) checkNarrowToken(addr string) {
 			f.Errorf("%s: %s, %v; want %s", line, out, err, want)
 		}
 	}
+	f.expect("get cart-eu-9 Items", 0, `["17"]`)
 }
 
 func (f deployFolder) checkCellWarnings() {
