@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 	"maps"
-	"net/http"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/examples/accounts/bank"
+	"farm/examples/internal/site"
 )
 
 // version is a variant of package bank. Its fee shows which code has answered a call or run a timer.
@@ -27,24 +28,24 @@ var versions = []version{{fee: 100, lacksPaid: true}, {fee: 200}, {fee: 300}, {f
 // production runs each version for a month.
 type production struct {
 	*customers
+	t       *testing.T
 	source  string   // folder of the deployed package
 	staying []string // accounts that the traffic uses
 	leavers int      // number of accounts that close in each month
 	money   int      // of all accounts
 }
 
-func TestSmallBank(t *testing.T) { runProduction(t, 60, 4) }
+func TestSmallBank(t *testing.T) { site.WithClock(t, func() { runProduction(t, 60, 4) }) }
 
-func TestTenThousandAccounts(t *testing.T) { runProduction(t, 10_000, 32) }
+func TestTenThousandAccounts(t *testing.T) {
+	site.WithClock(t, func() { runProduction(t, 10_000, 32) })
+}
 
+//farm:long
 func runProduction(t *testing.T, accounts, atOnce int) {
-	if os.Getenv(clockVariable) == "" {
-		runWithClock(t)
-		return
-	}
-	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * atOnce}, Timeout: patience}
 	p := &production{
-		customers: &customers{site: startSite(t), model: newModel(), http: web, atOnce: atOnce},
+		customers: &customers{Site: site.Start(t, site.Options{AtOnce: atOnce, DeployPage: "../../docs/deploy.md"}), model: newModel()},
+		t:         t,
 		source:    t.TempDir(),
 		leavers:   2 + accounts/100,
 		money:     accounts * deposited,
@@ -54,12 +55,12 @@ func runProduction(t *testing.T, accounts, atOnce int) {
 	}
 	p.deploy(1)
 	p.checkTokenOfFront()
-	p.each(p.staying, p.open)
+	p.Each(p.staying, p.open)
 	for i := range versions {
 		began := time.Now()
 		p.runMonth(i + 1)
 		p.compare()
-		t.Logf("version %d: %v; so far %d answers, and %d requests without one", i+1, time.Since(began).Round(time.Second), p.answers.Load(), p.repeats.Load())
+		t.Logf("version %d: %v; so far %d answers, and %d requests without one", i+1, time.Since(began).Round(time.Second), p.Answers.Load(), p.Repeats.Load())
 	}
 }
 
@@ -67,32 +68,32 @@ func runProduction(t *testing.T, accounts, atOnce int) {
 func (p *production) runMonth(number int) {
 	leaving := p.staying[:p.leavers]
 	p.staying = p.staying[p.leavers:]
-	stop := p.startTraffic(uint64(number), p.staying)
+	stop := p.StartTraffic(uint64(number), func(random *rand.Rand) error { return p.visit(random, p.staying) })
 	defer stop()
-	p.awaitTraffic()
-	p.killFront()
-	p.awaitTraffic()
-	p.killWorker()
+	p.AwaitTraffic()
+	p.KillFront()
+	p.AwaitTraffic()
+	p.KillWorker()
 	if number > 1 {
 		p.deploy(number)
 	}
-	p.killLeader()
-	p.awaitTraffic()
+	p.KillLeader()
+	p.AwaitTraffic()
 
 	// Every second leaver returns at once, and must get one bill although it has had two timers.
 	heir := func(namespace string) string { return p.staying[slices.Index(leaving, namespace)] }
-	p.each(leaving, func(namespace string) error { return p.close(namespace, heir(namespace)) })
+	p.Each(leaving, func(namespace string) error { return p.close(namespace, heir(namespace)) })
 	returning := leaving[:len(leaving)/2]
-	p.each(returning, func(namespace string) error { return p.pay(heir(namespace), namespace, maxPayment) })
-	p.each(returning, func(namespace string) error { return p.awaitBills(namespace, 0) })
+	p.Each(returning, func(namespace string) error { return p.pay(heir(namespace), namespace, maxPayment) })
+	p.Each(returning, func(namespace string) error { return p.awaitBills(namespace, 0) })
 
-	p.advance(bank.Month + time.Hour)
-	p.must(p.model.endMonth(versions[number-1]))
-	p.awaitTraffic()
-	p.killWorker()
-	p.killLeader()
+	p.Advance(bank.Month + time.Hour)
+	p.Must(p.model.endMonth(versions[number-1]))
+	p.AwaitTraffic()
+	p.KillWorker()
+	p.KillLeader()
 	want, _ := p.model.state()
-	p.each(slices.Collect(maps.Keys(want)), func(namespace string) error { return p.awaitBills(namespace, len(want[namespace].Bills)) })
+	p.Each(slices.Collect(maps.Keys(want)), func(namespace string) error { return p.awaitBills(namespace, len(want[namespace].Bills)) })
 }
 
 // deploy switches to a version, with the token from the guide.
@@ -106,12 +107,12 @@ func (p *production) deploy(number int) {
 		p.writeSource(v)
 	}
 	p.begun.Add(1)
-	if got := p.run("deploy", args...); got != want {
+	if got := p.Run("deploy", args...); got != want {
 		p.t.Fatalf("farm %s prints %q, want %q", args[0], got, want)
 	}
 	p.returned.Add(1)
 	if number == len(versions) { // messages and timers must outlive this token
-		p.run("admin", "token", "remove", "deployer")
+		p.Run("admin", "token", "remove", "deployer")
 	}
 }
 
@@ -121,7 +122,7 @@ func (p *production) writeSource(v version) {
 		edits["Paid int"], edits[", Paid: paid"] = "", ""
 	}
 	b, err := os.ReadFile("bank/bank.go")
-	p.must(err)
+	p.Must(err)
 	source := string(b)
 	for old, text := range edits {
 		if strings.Count(source, old) != 1 {
@@ -129,29 +130,19 @@ func (p *production) writeSource(v version) {
 		}
 		source = strings.Replace(source, old, text, 1)
 	}
-	p.must(os.WriteFile(filepath.Join(p.source, "bank.go"), []byte(source), 0o600))
+	p.Must(os.WriteFile(filepath.Join(p.source, "bank.go"), []byte(source), 0o600))
 }
 
 // checkRefusedRollback checks that the first version, which would strand the field Paid, cannot return.
 func (p *production) checkRefusedRollback() {
-	p.checkRefused("Account.Bills[].Paid", "deploy", "deployment", "rollback", "--to", "1", "acct-*")
+	p.CheckRefused("Account.Bills[].Paid", "deploy", "deployment", "rollback", "--to", "1", "acct-*")
 }
 
 // checkTokenOfFront checks that the front can only call its own methods.
 func (p *production) checkTokenOfFront() {
-	p.checkRefused("role call", "web", "deploy", "--ns", "acct-*", p.source)
-	p.checkRefused("role call", "web", "set", "acct-1", "Money", "1")
-	p.checkRefused("Account.EndMonth", "web", "submit", "--ns", "acct-1", "--call", "Account.EndMonth")
-}
-
-func (p *production) checkRefused(reason, token string, args ...string) {
-	p.t.Helper()
-	_, err := p.try(token, args...)
-	for _, want := range []string{"exit status 4", reason} {
-		if !strings.Contains(fmt.Sprint(err), want) {
-			p.t.Fatalf("farm %s has the error %v, want %q", args[0], err, want)
-		}
-	}
+	p.CheckRefused("role call", "web", "deploy", "--ns", "acct-*", p.source)
+	p.CheckRefused("role call", "web", "set", "acct-1", "Money", "1")
+	p.CheckRefused("Account.EndMonth", "web", "submit", "--ns", "acct-1", "--call", "Account.EndMonth")
 }
 
 // compare waits until all messages have arrived, and compares the farm with the model.
@@ -159,8 +150,8 @@ func (p *production) compare() {
 	want, timers := p.model.state()
 	namespaces := slices.Sorted(maps.Keys(want))
 	var queue []string
-	p.must(p.await("the last message", func() bool {
-		queue = strings.Fields(p.run("admin", "queue", "show", "-o", "{{.waiting}} {{.running}} {{.delayed}} {{.parked}}", "default"))
+	p.Must(p.Await("the last message", func() bool {
+		queue = strings.Fields(p.Run("admin", "queue", "show", "-o", "{{.waiting}} {{.running}} {{.delayed}} {{.parked}}", "default"))
 		return queue[0] == "0" && queue[1] == "0"
 	}))
 	if queue[3] != "0" {
@@ -169,12 +160,12 @@ func (p *production) compare() {
 	if queue[2] != fmt.Sprint(timers) {
 		p.t.Errorf("%s timers wait, want %d", queue[2], timers)
 	}
-	if got := strings.Fields(p.run("admin", "ns", "list", "-o", "{{.name}}")); !slices.Equal(got, namespaces) {
+	if got := strings.Fields(p.Run("admin", "ns", "list", "-o", "{{.name}}")); !slices.Equal(got, namespaces) {
 		p.t.Errorf("the %d namespaces differ from the %d open accounts", len(got), len(namespaces))
 	}
 
 	var sum atomic.Int64
-	p.each(namespaces, func(namespace string) error {
+	p.Each(namespaces, func(namespace string) error {
 		got, err := p.show(namespace)
 		switch a := want[namespace]; {
 		case err != nil:

@@ -3,15 +3,14 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"farm/examples/accounts/bank"
+	"farm/examples/internal/site"
 )
 
 const (
@@ -24,52 +23,17 @@ const (
 
 // customers use the web front, and repeat each request in the model.
 type customers struct {
-	*site
-	model  *model
-	http   *http.Client
-	atOnce int
+	*site.Site
+	model *model
 
 	// begun and returned count the deployments, so the farm runs one of versions[returned-1 : begun].
 	begun, returned atomic.Int64
 
-	keys, answers, repeats atomic.Int64
+	keys atomic.Int64
 }
 
 // inPath returns the name of a namespace for the front.
 func inPath(namespace string) string { return strings.TrimPrefix(namespace, "acct-") }
-
-// request repeats a request until the front has an answer of the method.
-func (c *customers) request(method, path, key string) (status int, body string, err error) {
-	err = c.await("an answer to "+path, func() bool {
-		status, body = c.send(method, path, key)
-		isAnswer := status != 0 && status != http.StatusServiceUnavailable
-		if !isAnswer {
-			c.repeats.Add(1)
-		}
-		return isAnswer
-	})
-	c.answers.Add(1)
-	return status, body, err
-}
-
-// send returns the status 0 if the front does not answer.
-func (c *customers) send(method, path, key string) (status int, body string) {
-	r, err := http.NewRequestWithContext(c.life, method, c.url.Load().(string)+path, nil)
-	if err != nil {
-		return 0, ""
-	}
-	r.Header.Set("Idempotency-Key", key)
-	answer, err := c.http.Do(r)
-	if err != nil {
-		return 0, ""
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		return 0, ""
-	}
-	return answer.StatusCode, strings.TrimSpace(string(text))
-}
 
 // change posts to a path below an account, and compares the answer with the model's answer. It sends every tenth request twice.
 func (c *customers) change(namespace, path string, method func(*bank.Account) error) error {
@@ -80,7 +44,7 @@ func (c *customers) change(namespace, path string, method func(*bank.Account) er
 		times = 2
 	}
 	for range times {
-		status, body, err := c.request(http.MethodPost, path, fmt.Sprint(key))
+		status, body, err := c.Request(http.MethodPost, path, fmt.Sprint(key))
 		switch {
 		case err != nil:
 			return err
@@ -111,7 +75,7 @@ func (c *customers) close(namespace, heir string) error {
 // show returns the statement of an account, or nil if it is not open. It checks which version has answered.
 func (c *customers) show(namespace string) (*bank.Statement, error) {
 	oldest := c.returned.Load()
-	status, body, err := c.request(http.MethodGet, "/"+inPath(namespace), "")
+	status, body, err := c.Request(http.MethodGet, "/"+inPath(namespace), "")
 	if err != nil || body == "there is no such account" {
 		return nil, err
 	}
@@ -127,51 +91,13 @@ func (c *customers) show(namespace string) (*bank.Statement, error) {
 
 // awaitBills waits until an account is open, and has at least a number of bills.
 func (c *customers) awaitBills(namespace string, bills int) error {
-	return c.await(fmt.Sprintf("%d bills in %s", bills, namespace), func() bool {
+	return c.Await(fmt.Sprintf("%d bills in %s", bills, namespace), func() bool {
 		s, err := c.show(namespace)
 		if err != nil {
-			c.end(err)
+			c.End(err)
 		}
 		return s != nil && len(s.Bills) >= bills
 	})
-}
-
-// each calls a function for all namespaces, in several goroutines.
-func (c *customers) each(namespaces []string, do func(namespace string) error) {
-	c.t.Helper()
-	var next atomic.Int64
-	var running sync.WaitGroup
-	for range c.atOnce {
-		running.Go(func() {
-			for i := next.Add(1); i <= int64(len(namespaces)) && c.life.Err() == nil; i = next.Add(1) {
-				if err := do(namespaces[i-1]); err != nil {
-					c.end(err)
-				}
-			}
-		})
-	}
-	running.Wait()
-	c.must(nil)
-}
-
-// startTraffic lets random accounts pay each other and read their statements, until the caller calls stop.
-func (c *customers) startTraffic(seed uint64, namespaces []string) (stop func()) {
-	var stopped atomic.Bool
-	var running sync.WaitGroup
-	for i := range uint64(c.atOnce) {
-		running.Go(func() {
-			random := rand.New(rand.NewPCG(seed, i))
-			for !stopped.Load() && c.life.Err() == nil {
-				if err := c.visit(random, namespaces); err != nil {
-					c.end(err)
-				}
-			}
-		})
-	}
-	return func() {
-		stopped.Store(true)
-		running.Wait()
-	}
 }
 
 func (c *customers) visit(random *rand.Rand, namespaces []string) error {
@@ -187,11 +113,4 @@ func (c *customers) visit(random *rand.Rand, namespaces []string) error {
 		return fmt.Errorf("%s has vanished", from)
 	}
 	return err
-}
-
-// awaitTraffic waits for some further answers, so that the next event meets calls on their way.
-func (c *customers) awaitTraffic() {
-	c.t.Helper()
-	goal := c.answers.Load() + int64(4*c.atOnce)
-	c.must(c.await("further answers", func() bool { return c.answers.Load() >= goal }))
 }

@@ -55,12 +55,12 @@ func (s *Strip) FromBelow(edge Row) {
 // sendEdges sends the outer rows to the neighbours. Outside the plate the temperature is 0.
 func (s *Strip) sendEdges() {
 	if s.rank > 0 {
-		farm.Send(fmt.Sprint("stencil", s.rank-1), "Strip.FromBelow", s.Rows[0])
+		farm.To(fmt.Sprint("stencil", s.rank-1)).Send((*Strip).FromBelow, s.Rows[0])
 	} else {
 		s.above = append(s.above, Row{})
 	}
 	if s.rank < strips-1 {
-		farm.Send(fmt.Sprint("stencil", s.rank+1), "Strip.FromAbove", s.Rows[height-1])
+		farm.To(fmt.Sprint("stencil", s.rank+1)).Send((*Strip).FromAbove, s.Rows[height-1])
 	} else {
 		s.below = append(s.below, Row{})
 	}

@@ -66,6 +66,7 @@ var gateChoices = map[string]choice{
 	}},
 	"farm/examples/accounts":                {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":                 {except: []string{"TestProduction"}},
+	"farm/examples/tickets":                 {except: []string{"TestLargeSale"}},
 	"farm/internal/front/httpapi":           {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter":           {only: []string{"TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors"}},
 	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},

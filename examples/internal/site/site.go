@@ -1,10 +1,13 @@
-package main
+// Package site runs the production tests of the deployed examples: a secured farm, its workers and a web front, which a test
+// can kill. The front is the main package in the current folder. It has the flag -listen, and prints its URL.
+package site
 
 import (
 	"bufio"
 	"context"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,9 +29,13 @@ const patience = 3 * time.Minute
 // clockVariable names a file with the offsets of farm's clocks. A process reads the variable at its start.
 const clockVariable = "FARM_CLOCK"
 
-// runWithClock runs the test again, in a process with a movable clock. The nodes and all other processes inherit that clock.
+// WithClock runs the body of a test in a process with a movable clock. The nodes and all other processes inherit that clock.
 // The test needs it too, because it checks the certificates of restarted nodes.
-func runWithClock(t *testing.T) {
+func WithClock(t *testing.T, body func()) {
+	if os.Getenv(clockVariable) != "" {
+		body()
+		return
+	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$", "-farm="+*farmBinary)
 	cmd.Env = append(os.Environ(), clockVariable+"="+filepath.Join(t.TempDir(), "clock"))
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
@@ -37,12 +44,24 @@ func runWithClock(t *testing.T) {
 	}
 }
 
-// site is three secured nodes, two workers and the web front, each in its own process.
-type site struct {
+// Options describe a site.
+type Options struct {
+	AtOnce     int      // number of concurrent customers
+	DeployPage string   // has the command that writes deploy.token; README.md has that for web.token
+	WorkerArgs []string // further arguments of the workers
+}
+
+// Site is three secured nodes, two workers and the web front, each in its own process.
+type Site struct {
+	End context.CancelCauseFunc // fails the test from any goroutine
+	// Answers counts the answers of the front, and Repeats the requests that have got none.
+	Answers, Repeats atomic.Int64
+
+	options Options
+	http    *http.Client
 	t       *testing.T
 	life    context.Context // ends with the first failure
-	end     context.CancelCauseFunc
-	dir     string // has the commands and the tokens
+	dir     string          // has the commands and the tokens
 	nodes   *localfarm.Cluster
 	workers []*exec.Cmd // the oldest first
 	front   *exec.Cmd
@@ -50,16 +69,18 @@ type site struct {
 	ahead   time.Duration
 }
 
-func startSite(t *testing.T) *site {
-	s := &site{t: t, dir: t.TempDir()}
-	s.life, s.end = context.WithCancelCause(t.Context())
+// Start starts a site that lasts until the test ends. Its tokens are admin, deploy and web. Call it within WithClock.
+func Start(t *testing.T, o Options) *Site {
+	s := &Site{t: t, options: o, dir: t.TempDir()}
+	s.http = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * o.AtOnce}, Timeout: patience}
+	s.life, s.End = context.WithCancelCause(t.Context())
 	binary := *farmBinary
 	if binary == "" {
 		var err error
 		binary, err = localfarm.Build(t.TempDir())
-		s.must(err)
+		s.Must(err)
 	}
-	s.must(os.Symlink(binary, s.path("farm")))
+	s.Must(os.Symlink(binary, s.path("farm")))
 	if out, err := exec.CommandContext(s.life, "go", "build", "-ldflags=-s -w", "-o", s.path("front")).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -72,15 +93,15 @@ func startSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) startNodes(binary string) {
+func (s *Site) startNodes(binary string) {
 	var err error
 	s.nodes, err = localfarm.Start(s.life, localfarm.ClusterOptions{
 		Dir:    s.t.TempDir(),
 		Binary: binary,
 		Args:   []string{"--no-work"},
-		OnExit: func(_ int, err error) { s.end(err) },
+		OnExit: func(_ int, err error) { s.End(err) },
 	})
-	s.must(err)
+	s.Must(err)
 	s.t.Cleanup(func() {
 		if err := s.nodes.Stop(); err != nil {
 			s.t.Error(err)
@@ -91,13 +112,13 @@ func (s *site) startNodes(binary string) {
 	}
 }
 
-// createTokens runs the commands of the guide and the README that write deploy.token and web.token.
-func (s *site) createTokens() {
-	s.must(os.WriteFile(s.path("admin.token"), []byte(s.nodes.Token()), 0o600))
-	guide, err := os.ReadFile("../../docs/deploy.md")
-	s.must(err)
+// createTokens runs the documented commands that write deploy.token and web.token.
+func (s *Site) createTokens() {
+	s.Must(os.WriteFile(s.path("admin.token"), []byte(s.nodes.Token()), 0o600))
+	guide, err := os.ReadFile(s.options.DeployPage)
+	s.Must(err)
 	readme, err := os.ReadFile("README.md")
-	s.must(err)
+	s.Must(err)
 	lines := []string{
 		string(regexp.MustCompile(`farm token create .*>deploy.token`).Find(guide)),
 		string(regexp.MustCompile(`farm token create .*>web.token`).Find(readme)),
@@ -110,7 +131,7 @@ func (s *site) createTokens() {
 }
 
 // explainFailure logs the state of the farm if the test has failed.
-func (s *site) explainFailure() {
+func (s *Site) explainFailure() {
 	if !s.t.Failed() {
 		return
 	}
@@ -121,34 +142,34 @@ func (s *site) explainFailure() {
 	s.t.Logf("the farm after the failure:\n%s", out)
 }
 
-// must ends the test after an error, also if another goroutine has had it.
-func (s *site) must(err error) {
+// Must ends the test after an error, also if another goroutine has had it.
+func (s *Site) Must(err error) {
 	s.t.Helper()
 	if err != nil {
-		s.end(err)
+		s.End(err)
 	}
 	if err := context.Cause(s.life); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+func (s *Site) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s *site) addrs() string { return strings.Join(s.nodes.Addrs(), ",") }
+func (s *Site) addrs() string { return strings.Join(s.nodes.Addrs(), ",") }
 
 // settings returns the variables with which a process reaches the farm.
-func (s *site) settings(token string) []string {
+func (s *Site) settings(token string) []string {
 	return []string{"FARM_ADDR=" + s.addrs(), "FARM_TOKEN_FILE=" + s.path(token+".token"), clockVariable + "=" + os.Getenv(clockVariable)}
 }
 
-func (s *site) command(token, name string, args ...string) *exec.Cmd {
+func (s *Site) command(token, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.life, name, args...)
 	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), s.settings(token)...)
 	return cmd
 }
 
-// try runs the farm command with a token, and returns its output. The error has its messages.
-func (s *site) try(token string, args ...string) (string, error) {
+// Try runs the farm command with a token, and returns its output. The error has its messages.
+func (s *Site) Try(token string, args ...string) (string, error) {
 	var messages strings.Builder
 	cmd := s.command(token, s.path("farm"), args...)
 	cmd.Stderr = &messages
@@ -159,72 +180,88 @@ func (s *site) try(token string, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-func (s *site) run(token string, args ...string) string {
+// Run is like Try, but an error ends the test.
+func (s *Site) Run(token string, args ...string) string {
 	s.t.Helper()
-	out, err := s.try(token, args...)
-	s.must(err)
+	out, err := s.Try(token, args...)
+	s.Must(err)
 	return out
 }
 
+// CheckRefused checks that the farm refuses a command, and names a reason.
+func (s *Site) CheckRefused(reason, token string, args ...string) {
+	s.t.Helper()
+	_, err := s.Try(token, args...)
+	for _, want := range []string{"exit status 4", reason} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			s.t.Fatalf("farm %s has the error %v, want %q", args[0], err, want)
+		}
+	}
+}
+
 // launch starts a process that lasts until the test ends or kills it, and returns its first line.
-func (s *site) launch(cmd *exec.Cmd) string {
+func (s *Site) launch(cmd *exec.Cmd) string {
 	cmd.Stderr = s.t.Output()
 	out, err := cmd.StdoutPipe()
-	s.must(err)
-	s.must(cmd.Start())
+	s.Must(err)
+	s.Must(cmd.Start())
 	s.t.Cleanup(func() { _ = cmd.Wait() }) // it reports the signal
 	line, err := bufio.NewReader(out).ReadString('\n')
-	s.must(err)
+	s.Must(err)
 	return strings.TrimSpace(line)
 }
 
 // startWorker starts a worker with little patience. A jump of the clock makes each running attempt look a month old, and the
 // farm would then wait five minutes for a killed worker.
-func (s *site) startWorker() {
+func (s *Site) startWorker() {
 	cmd := s.command("worker", s.path("farm"), "worker", "--join", s.addrs(), "--token-file", s.path("worker.token"),
 		"--allow", "programs", "--slots", "2", "--patience", "5s", "--log-level", "error", "--work-dir", s.t.TempDir())
+	cmd.Args = append(cmd.Args, s.options.WorkerArgs...)
 	s.launch(cmd)
 	s.workers = append(s.workers, cmd)
 }
 
 // startFront starts the front without a PATH, so it cannot find a compiler. Its folder has no source.
-func (s *site) startFront() {
+func (s *Site) startFront() {
 	s.front = s.command("web", s.path("front"), "-listen", "127.0.0.1:0")
 	s.front.Env = s.settings("web")
 	s.url.Store(s.launch(s.front))
 }
 
-func (s *site) killWorker() {
-	s.must(s.workers[0].Process.Kill())
+// KillWorker kills the oldest worker, and starts a new one.
+func (s *Site) KillWorker() {
+	s.Must(s.workers[0].Process.Kill())
 	s.workers = s.workers[1:]
 	s.startWorker()
 }
 
-func (s *site) killFront() {
-	s.must(s.front.Process.Kill())
+// KillFront kills the front, and starts it again.
+func (s *Site) KillFront() {
+	s.Must(s.front.Process.Kill())
 	s.startFront()
 }
 
-func (s *site) killLeader() {
+// KillLeader kills the leader, and starts it again.
+func (s *Site) KillLeader() {
 	var leader string
-	s.must(s.await("a leader", func() bool {
-		leader, _ = s.try("admin", "status", "-o", "{{.leader}}") // fails during an election
+	s.Must(s.Await("a leader", func() bool {
+		leader, _ = s.Try("admin", "status", "-o", "{{.leader}}") // fails during an election
 		return leader != ""
 	}))
 	i := slices.IndexFunc(s.nodes.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == leader })
-	s.must(s.nodes.Kill(i))
-	s.must(s.nodes.Restart(s.life, i))
+	s.Must(s.nodes.Kill(i))
+	s.Must(s.nodes.Restart(s.life, i))
 }
 
-// advance lets time pass for all processes: it moves their wall clocks and their monotonic clocks.
-func (s *site) advance(by time.Duration) {
+// Advance lets time pass for all processes: it moves their wall clocks and their monotonic clocks.
+func (s *Site) Advance(by time.Duration) {
 	s.ahead += by
-	s.must(os.WriteFile(s.path("clock"), fmt.Append(nil, s.ahead, " ", s.ahead), 0o600))
-	s.must(os.Rename(s.path("clock"), os.Getenv(clockVariable)))
+	s.Must(os.WriteFile(s.path("clock"), fmt.Append(nil, s.ahead, " ", s.ahead), 0o600))
+	s.Must(os.Rename(s.path("clock"), os.Getenv(clockVariable)))
 }
 
-// await repeats a check until it holds.
-func (s *site) await(what string, holds func() bool) error {
+// Await repeats a check until it holds.
+func (s *Site) Await(what string, holds func() bool) error {
 	for end := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
 		if err := context.Cause(s.life); err != nil {
 			return err
