@@ -54,6 +54,9 @@ func (x *run) check(ctx context.Context) error {
 	if err := x.checkLedgers(ctx, cl, ops, ends); err != nil {
 		return err
 	}
+	if err := x.checkObjects(ctx, cl, ops, ends); err != nil {
+		return err
+	}
 	x.checkStale(ops)
 	if err := x.checkLinearizable(ops, ends); err != nil {
 		return err

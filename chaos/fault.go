@@ -86,6 +86,13 @@ var faults = map[string]fault{
 	"kill-snapshot-sender":   {"kill the leader while a follower receives a long snapshot", duringSnapshot(loss{leader: true})},
 	"freeze-snapshot-sender": {"stop the leader's process while a follower receives a long snapshot", duringSnapshot(loss{leader: true, frozen: true})},
 
+	"deploy-kill-leader":  {"kill the leader during a deployment or rollback", whileDeploying(killLeader)},
+	"deploy-kill-all":     {"kill all nodes during a deployment or rollback", whileDeploying(killAll)},
+	"deploy-kill-machine": {"kill a worker machine during a deployment or rollback", whileDeploying(restartMachine)},
+	"deploy-pause":        {"stop the leader's process during a deployment or rollback", whileDeploying(pauseLeader)},
+	"deploy-partition":    {"disconnect the leader during a deployment or rollback", whileDeploying(partitionLeader)},
+	"deploy-lossy-links":  {"delay data and break connections during a deployment or rollback", whileDeploying(lossyLinks)},
+
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
 	"crash-stored":             {"kill the leader after it has stored chunks, before it commits them", withLargeFiles(crashStored)},

@@ -35,6 +35,10 @@ const (
 	promiseOutcome     = "the fate of a client does not change its job"
 	promiseSick        = "a bad machine spoils no job"
 	promiseTicks       = "a schedule submits once for each of its times"
+	promiseVersion     = "a deployment runs one version"
+	promiseTimers      = "a timer fires once, unless its object has ended it"
+	promiseReplies     = "a request gets one reply"
+	promiseAnswers     = "answers are final"
 )
 
 // Violation is one case in which farm broke a promise.

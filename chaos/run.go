@@ -52,6 +52,7 @@ type run struct {
 	lateCounters []*lateCounter
 	largeJobs    []*largeJob // that the farm must still have, the oldest first
 	gaps         *gapMeter   // nil if the scenario does not measure gaps
+	service      service     // empty unless the scenario deploys
 	currentFault string      // name of the present fault
 
 	mu sync.Mutex // protects report
@@ -82,6 +83,11 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 	if s.fromRelease && o.OldBinary == "" {
 		var err error
 		if o.OldBinary, err = released.Last.Binary(ctx); err != nil {
+			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
+		}
+	}
+	if s.deploys {
+		if err := checkPrograms(); err != nil {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}
 	}
@@ -180,6 +186,11 @@ func (x *run) setUp(ctx context.Context) error {
 	}
 	if x.scenario.fixture != "" {
 		if err := x.checkFixture(ctx); err != nil {
+			return err
+		}
+	}
+	if x.scenario.deploys {
+		if err := x.startService(ctx); err != nil {
 			return err
 		}
 	}

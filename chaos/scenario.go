@@ -19,6 +19,7 @@ type Scenario struct {
 	workers       int      // number of handler workers
 	machines      int      // number of worker machines
 	files         bool     // the machines run programs and commands
+	deploys       bool     // the traffic calls deployed objects; needs files
 	short         bool     // its jobs with files are small
 	smallDisk     bool     // put one node's folder on a small file system
 	fixture       string   // name of an archive with the initial data
@@ -103,6 +104,9 @@ func Scenarios() []Scenario {
 			Traffic: Traffic{Clients: 16, Mix: map[string]int{opAdd: 10, opRead: 10, opSet: 10}, Pause: 10 * time.Millisecond}, args: spareSlots, measuresGaps: true},
 		{Name: "storm", About: "nearly all faults, in any order", Faults: []string{"kill-context", "kill-node", "kill-leader", "kill-majority", "kill-all", "pause-leader", "pause-worker", "partition-leader", "partition-node", "deaf-leader", "mute-leader",
 			"partition-client", "slow-links", "lossy-links", "log-error", "state-error", "rolling-restart", "stop-leader", "hand-over", "add-and-kill", "remove-node", "replace-node", "crash-log", "crash-state"}, Traffic: busy},
+		{Name: "objects", About: "nodes and worker machines fail during deployments, while objects use timers and replies and are removed",
+			Faults:  []string{"deploy-kill-leader", "deploy-kill-all", "deploy-kill-machine", "deploy-pause", "deploy-partition", "deploy-lossy-links"},
+			Traffic: Traffic{Clients: 8, Mix: mixWith(calling, map[string]int{opAdd: 2, opRead: 4}), Pause: 40 * time.Millisecond}, machines: 2, files: true, deploys: true},
 	}
 }
 

@@ -81,6 +81,7 @@ type load struct {
 	Traffic
 	history *history
 	clients []*tasks.Client
+	caller  *tasks.Client // has the role call; nil unless the scenario deploys
 	violate func(promise, format string, args ...any)
 	seed    uint64
 
@@ -110,7 +111,8 @@ func (l *load) start(ctx context.Context) {
 	}
 	var kinds []string
 	for _, k := range []string{opAdd, opLong, opDelayed, opTwice, opRead, opMove, opPay, opBounce, opSet, opGet, opSwap, opAppend, opFail, opTimeout, opKill, opBig, opBigGet, opAgain, opText,
-		opHandler, opQueued, opUnique, opAfter, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull} {
+		opHandler, opQueued, opUnique, opAfter, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull,
+		opArm, opDisarm, opSleep, opDecline, opAsk, opClose} {
 		for range l.Mix[k] {
 			kinds = append(kinds, k)
 		}
@@ -233,6 +235,8 @@ func (l *load) makeCall(ctx context.Context, id int, r *rand.Rand, kind string) 
 		l.queueCall(call, c, o, r)
 	case opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull:
 		l.ledgerCall(prepare, call, c, o, r)
+	case opArm, opDisarm, opSleep, opDecline, opAsk, opClose:
+		l.objectCall(call, o, r)
 	default:
 		l.runTask(call, c, o)
 	}
@@ -250,7 +254,8 @@ func seriesOf(kind string, r *rand.Rand) (string, map[string]any) {
 		return fmt.Sprintf("word-%d", r.IntN(wordNamespaces)), map[string]any{"r": 0}
 	case opBig, opBigGet:
 		return "big-0", map[string]any{"s": ""}
-	case opAppend, opAgain, opHandler, opQueued, opUnique, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull:
+	case opAppend, opAgain, opHandler, opQueued, opUnique, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull,
+		opArm, opDisarm, opSleep, opDecline, opAsk, opClose:
 		return "", nil
 	case opAfter:
 		return fmt.Sprintf("after-%d", r.IntN(afterNamespaces)), map[string]any{"n": 0}
@@ -288,7 +293,7 @@ func cellSource(o *Op) string {
 func letter(n int) string { return string(rune('a' + n)) }
 
 // expectedFailure contains the cause with which the tasks of a kind must fail.
-var expectedFailure = map[string]string{opFail: "panic", opTimeout: "timeout", opKill: "panic", opBounce: "panic", opAbort: "panic", opRefuse: "error"}
+var expectedFailure = map[string]string{opFail: "panic", opTimeout: "timeout", opKill: "panic", opBounce: "panic", opAbort: "panic", opRefuse: "error", opDecline: "error"}
 
 func (l *load) runTask(ctx context.Context, c *tasks.Client, o *Op) {
 	o.Task = tasks.NewID()
@@ -343,6 +348,8 @@ func (l *load) answer(o *Op, err error, i *tasks.Info) {
 		switch {
 		case err == nil && i == nil:
 			o.Outcome = answered
+		case err == nil && o.Kind == opClose: // checkObjects reads the result
+			o.Outcome, o.Attempt = answered, i.Attempt
 		case err == nil:
 			o.Outcome = answered
 			o.Attempt = i.Attempt
@@ -471,6 +478,9 @@ func (l *load) checkSame(o *Op, i *tasks.Info) {
 func (l *load) clientsOrNone() []*tasks.Client {
 	if l == nil {
 		return nil
+	}
+	if l.caller != nil {
+		return append(slices.Clone(l.clients), l.caller)
 	}
 	return l.clients
 }

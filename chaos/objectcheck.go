@@ -1,0 +1,198 @@
+package chaos
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"farm/tasks"
+)
+
+// The lines in the log of an object that come from messages.
+const (
+	lineRing  = objectType + "Ring"
+	lineWake  = objectType + "Wake"
+	lineServe = objectType + "Serve"
+	lineHear  = objectType + "Hear"
+)
+
+// life is the log of an object, from its first call to its removal or to the end of the run.
+type life struct {
+	Namespace string   `json:"namespace"`
+	Log       []string `json:"log"`
+}
+
+// effect is a committed method, with the number of the client's call that has caused it.
+type effect struct {
+	method string
+	op     int
+}
+
+// checkObjects waits for the last timer, and compares the logs of all objects with the history.
+func (x *run) checkObjects(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
+	if !x.scenario.deploys {
+		return nil
+	}
+	err := x.waitUntil(ctx, "all timers, requests and replies have run", func() bool {
+		q, err := cl.Queue(ctx, tasks.DefaultQueue)
+		return err == nil && q.Waiting+q.Running+q.Delayed == 0
+	})
+	if err != nil && ctx.Err() == nil { // the logs show which ones are missing
+		x.violate(promiseLive, "%v", err)
+	}
+	succeeded := func(o *Op) bool { return ends[o.Task] != nil && ends[o.Task].State == tasks.Succeeded }
+	lives, err := readLiving(ctx, cl)
+	if err != nil {
+		return err
+	}
+	removals := 0
+	for _, o := range ops {
+		if o.Kind != opClose || !succeeded(o) {
+			continue
+		}
+		l := life{Namespace: o.Namespace}
+		if err := ends[o.Task].Decode(&l.Log); err != nil {
+			return err
+		}
+		lives = append(lives, l)
+		removals++
+	}
+	a := objectAudit{ops: ops, succeeded: succeeded, phases: x.service.phases, violate: x.violate}
+	a.check(lives)
+	x.checked("%d versions and %d removals: %d timers and %d replies ran once, and no method of an old version committed",
+		len(x.service.switches), removals, a.counts[lineRing]+a.counts[lineWake], a.counts[lineHear])
+	b, err := json.MarshalIndent(lives, "", " ")
+	return errors.Join(err, writeFiles(x.dir, map[string][]byte{"objects.json": b}))
+}
+
+// readLiving returns the logs of the objects that exist.
+func readLiving(ctx context.Context, cl *tasks.Client) (lives []life, err error) {
+	for _, pattern := range []string{objectPattern, probePattern} {
+		list, err := cl.Namespaces(ctx, pattern)
+		if err != nil {
+			return nil, err
+		}
+		for _, ns := range list {
+			l := life{Namespace: ns.Name}
+			if err := cl.Namespace(ns.Name).Get(ctx, "Log", &l.Log); err != nil {
+				return nil, err
+			}
+			lives = append(lives, l)
+		}
+	}
+	return lives, nil
+}
+
+// objectAudit compares the logs of objects with the calls of the clients.
+type objectAudit struct {
+	ops       []*Op // by their numbers
+	succeeded func(*Op) bool
+	phases    [][]string
+	violate   func(promise, format string, args ...any)
+
+	missing map[effect]string // the calls and requests that no log has had so far, with their namespaces
+	counts  map[string]int    // of the lines, by method
+}
+
+func (a *objectAudit) check(lives []life) {
+	a.missing, a.counts = map[effect]string{}, map[string]int{}
+	for _, o := range a.ops {
+		if !o.onObject() || !a.succeeded(o) {
+			continue
+		}
+		a.missing[effect{o.Kind, o.N}] = o.Namespace
+		if o.Kind == opAsk && o.N%2 == 0 { // Serve declines the others
+			a.missing[effect{lineServe, o.N}] = o.To
+		}
+	}
+	for _, l := range lives {
+		effects := a.checkVersions(l)
+		a.checkCalls(l.Namespace, effects)
+		a.checkMessages(l.Namespace, effects)
+	}
+	for e, namespace := range a.missing {
+		a.violate(promiseDurable, "%s lacks %s of call %d", namespace, e.method, e.op)
+	}
+}
+
+// checkVersions checks that each line comes from an edition of its phase, and returns the effects.
+func (a *objectAudit) checkVersions(l life) (effects []effect) {
+	for _, line := range l.Log {
+		var e effect
+		var edition string
+		var phase uint
+		if _, err := fmt.Sscan(line, &e.method, &e.op, &edition, &phase); err != nil || phase >= uint(len(a.phases)) {
+			a.violate(promiseIntact, "%s has the line %q", l.Namespace, line)
+			continue
+		}
+		e.method = objectType + e.method
+		if !slices.Contains(a.phases[phase], edition) {
+			a.violate(promiseVersion, "%s of call %d has committed in %s with the edition %s, want one of %v", e.method, e.op, l.Namespace, edition, a.phases[phase])
+		}
+		a.counts[e.method]++
+		effects = append(effects, e)
+	}
+	return effects
+}
+
+// checkCalls checks that only successful calls and requests have lines, and that their places agree with what the clients saw.
+func (a *objectAudit) checkCalls(namespace string, effects []effect) {
+	var latestStart time.Duration
+	for i, e := range effects {
+		if promiseOfMessage[e.method] != "" {
+			continue
+		}
+		if a.missing[e] != namespace {
+			a.violate(promiseOnce, "%s has %s of call %d twice, or without a successful task", namespace, e.method, e.op)
+			continue
+		}
+		delete(a.missing, e)
+		o := a.ops[e.op]
+		latestStart = max(latestStart, o.Call)
+		switch {
+		case e.method == lineServe || o.Outcome != answered:
+		case o.Return < latestStart:
+			a.violate(promiseOrder, "in %s, call %d follows a call that began after its answer", namespace, o.N)
+		case o.Kind != opClose && o.Value != i+1:
+			a.violate(promiseOnce, "call %d has line %d in %s, but its answer was %d", o.N, i+1, namespace, o.Value)
+		}
+	}
+}
+
+// promiseOfMessage has the lines of timers and replies, each with the promise that a wrong one breaks.
+var promiseOfMessage = map[string]string{
+	lineRing: promiseTimers, lineWake: promiseTimers, lineHear: promiseReplies,
+	objectType + "Mishear": promiseReplies, // a reply with a wrong outcome
+}
+
+// checkMessages checks that exactly those timers and replies have arrived that the object was still expecting.
+func (a *objectAudit) checkMessages(namespace string, effects []effect) {
+	expected := map[effect]bool{}
+	disarm := func() { maps.DeleteFunc(expected, func(e effect, _ bool) bool { return e.method == lineRing }) }
+	for _, e := range effects {
+		if promise := promiseOfMessage[e.method]; promise != "" && !expected[e] {
+			a.violate(promise, "%s has run %s of call %d, which it did not expect", namespace, e.method, e.op)
+		}
+		delete(expected, e)
+		switch e.method {
+		case opArm:
+			disarm()
+			expected[effect{lineRing, e.op}] = true
+		case opDisarm:
+			disarm()
+		case opSleep:
+			expected[effect{lineWake, e.op}] = true
+		case opAsk:
+			expected[effect{lineHear, e.op}] = true
+		case opClose:
+			clear(expected)
+		}
+	}
+	for e := range expected {
+		a.violate(promiseOfMessage[e.method], "%s has never run %s of call %d", namespace, e.method, e.op)
+	}
+}
