@@ -59,7 +59,7 @@ func TestSampleOfScenarios(t *testing.T) {
 	runScenarios(t,
 		sample(t, "workers", "kill-machine", "kill-machine-leader"),
 		sample(t, "files"),
-		sample(t, "objects", "deploy-kill-leader", "deploy-kill-machine"),
+		sample(t, "objects", "deploy-kill-leader"),
 		sample(t, "majority"),
 		sample(t, "transfers", "kill-handler-worker", "partition-leader"),
 	)

@@ -131,7 +131,7 @@ func (h *history) nextAck() <-chan time.Duration {
 func (h *history) restartGap() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lastAck = h.now()
+	h.lastAck, h.longestGap = h.now(), 0
 }
 
 func (h *history) calls() []*Op {
