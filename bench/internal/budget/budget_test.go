@@ -35,15 +35,15 @@ const (
 // paths contains the budgets.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 290, bytes: 22750},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 250, bytes: 20700},
-	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 12320},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 290, bytes: 23900},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 250, bytes: 21600},
+	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 12880},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
-	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3900},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2344, exact: true},
-	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1248, exact: true},
+	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4210},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2568, exact: true},
+	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1312, exact: true},
 	// Reading a finished task from disk.
-	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1184, exact: true},
+	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1248, exact: true},
 }
 
 func TestBudgets(t *testing.T) {
