@@ -167,10 +167,8 @@ func (s *State) Step(c Command) Result {
 		r = s.submit(c, s.access.actor)
 	case *Complete:
 		r = s.complete(c)
-	case *Detach:
-		r = s.detach(c)
-	case *Cancel:
-		r = s.cancel(c)
+	case *Detach, *Cancel, *Retry, *RemoveTask, *PurgeTask:
+		r = s.stepTask(c)
 	case *Return:
 		s.correctEnd(c)
 		r = s.returnAttempts(c)
@@ -192,12 +190,6 @@ func (s *State) Step(c Command) Result {
 		r = s.stepUpload(c)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.access.actor)
-	case *Retry:
-		r = s.retry(c)
-	case *RemoveTask:
-		r = s.discard(c)
-	case *PurgeTask:
-		r = s.purge(c)
 	case *PutSchedule, *ChangeSchedule, *FireSchedule:
 		r = s.stepSchedule(c)
 	case *Deploy:
@@ -228,6 +220,23 @@ func (s *State) Step(c Command) Result {
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
+	return r
+}
+
+// stepTask applies a client's command about an existing task.
+func (s *State) stepTask(c Command) (r Result) {
+	switch c := c.(type) {
+	case *Detach:
+		r = s.detach(c)
+	case *Cancel:
+		r = s.cancel(c)
+	case *Retry:
+		r = s.retry(c)
+	case *RemoveTask:
+		r = s.discard(c)
+	case *PurgeTask:
+		r = s.purge(c)
+	}
 	return r
 }
 
