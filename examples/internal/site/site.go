@@ -191,11 +191,11 @@ func (s *Site) Run(token string, args ...string) string {
 // CheckRefused checks that the farm refuses a command, and names a reason.
 func (s *Site) CheckRefused(reason, token string, args ...string) {
 	s.t.Helper()
-	_, err := s.Try(token, args...)
-	for _, want := range []string{"exit status 4", reason} {
-		if !strings.Contains(fmt.Sprint(err), want) {
-			s.t.Fatalf("farm %s has the error %v, want %q", args[0], err, want)
-		}
+	const refused = 4
+	cmd := s.command(token, s.path("farm"), args...)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != refused || !strings.Contains(string(out), reason) {
+		s.t.Fatalf("farm %s ends with %v and prints %q, want the exit code %d and %q", args[0], err, out, refused, reason)
 	}
 }
 
