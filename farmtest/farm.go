@@ -1,6 +1,7 @@
 package farmtest
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -24,6 +25,9 @@ import (
 // Messages follow their start times, deadlines, retries, IDs, unique keys and dependencies, but no backoffs or limits.
 // A Farm is not safe for concurrent use.
 type Farm struct {
+	// Args stands for the flag --arg of "farm deploy". Each method can read it with farm.Arg.
+	Args map[string]string
+
 	t       testing.TB
 	structs map[string]*host.TestObject // zero values, by name
 	objects map[string]*host.TestObject // by namespace
@@ -129,7 +133,9 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 	object := f.objectFor(d)
 	f.must(object.Store()) // the test can have changed the fields
 	d.attempts++
-	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: d.Args}
+	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: map[string]string{}}
+	maps.Copy(r.Args, d.Args)
+	maps.Copy(r.Args, f.Args)
 	call := host.TestCall{Method: d.Call, Inputs: d.Inputs, Arguments: d.Arguments, RepliesTo: d.repliesTo}
 	record(r, func() { result, err = call.Run(object.Pointer()) })
 	if err == nil {

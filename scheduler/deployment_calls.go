@@ -89,7 +89,8 @@ func (s *State) ownCodeAllowed(c *Submit) Result {
 	if d == nil {
 		return Result{Code: OK}
 	}
-	own, other := c.Options.Attached, ""
+	own := c.Options.Attached
+	var other string
 	switch {
 	case c.Options.hasProgram() && !isSameProgram(own.Program, d.Attached.Program):
 		other = "other code"

@@ -60,7 +60,9 @@ func (t *TaskRecord) Heard() (heard, final bool) {
 		return false, false
 	}
 	final = t.answerIsFinal()
-	return final || t.hasListener(), final
+	// If its sender is gone, a declined request needs a look. But a retry would act for nobody.
+	wasDeclined := t.State == Failed && t.isRequest() && t.returnedError()
+	return final || wasDeclined || t.hasListener(), final
 }
 
 // hasListener reports whether a client has called a deployed method that could start at once.

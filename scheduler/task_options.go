@@ -196,21 +196,7 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.confined != nil {
 		w.put(optConfined, o.confined.append(w.room[:0]))
 	}
-	if o.ownMessage {
-		w.put(optOwnMessage, nil)
-	}
-	if o.startsLate {
-		w.put(optStartsLate, nil)
-	}
-	if o.origin != "" {
-		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
-	}
-	if o.expiredMessage {
-		w.put(optExpired, nil)
-	}
-	if o.tie != nil {
-		w.put(optTie, o.tie.append(w.room[:0]))
-	}
+	o.writeOfMessage(w)
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
@@ -264,20 +250,10 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.confined = readConfinement(r)
 	case optDuplicates:
 		o.duplicates = new(readStrings(r))
-	case optTie:
-		o.tie = readTie(r)
 	case optRace:
 		o.race = readRace(r)
 	case optSingledOut:
 		o.singledOut = true
-	case optOwnMessage:
-		o.ownMessage = true
-	case optStartsLate:
-		o.startsLate = true
-	case optOrigin:
-		o.origin = r.String()
-	case optExpired:
-		o.expiredMessage = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -294,6 +270,25 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	return r.Done()
 }
 
+// writeOfMessage writes the options that describe a message or a timer.
+func (o *TaskOptions) writeOfMessage(w *optionWriter) {
+	if o.ownMessage {
+		w.put(optOwnMessage, nil)
+	}
+	if o.startsLate {
+		w.put(optStartsLate, nil)
+	}
+	if o.origin != "" {
+		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
+	}
+	if o.expiredMessage {
+		w.put(optExpired, nil)
+	}
+	if o.tie != nil {
+		w.put(optTie, o.tie.append(w.room[:0]))
+	}
+}
+
 // writeForPeople writes the options that only explain a task.
 func (o *TaskOptions) writeForPeople(w *optionWriter) {
 	if o.ranVersion != 0 {
@@ -307,9 +302,19 @@ func (o *TaskOptions) writeForPeople(w *optionWriter) {
 	}
 }
 
-// setFurther decodes an option of writeForPeople or of Timing, and reports whether it knows the tag.
+// setFurther decodes an option of writeOfMessage, writeForPeople or Timing, and reports whether it knows the tag.
 func (o *TaskOptions) setFurther(tag uint64, r *wire.Reader) bool {
 	switch tag {
+	case optOwnMessage:
+		o.ownMessage = true
+	case optStartsLate:
+		o.startsLate = true
+	case optOrigin:
+		o.origin = r.String()
+	case optExpired:
+		o.expiredMessage = true
+	case optTie:
+		o.tie = readTie(r)
 	case optRanVersion:
 		o.ranVersion = r.Uint()
 	case optSentFrom:

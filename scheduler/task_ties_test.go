@@ -89,6 +89,16 @@ func TestRequestWithAFailedDependencyGetsItsReply(t *testing.T) {
 	s.wantState("o/2r", Running)
 }
 
+func TestNobodyAdvisesRetryingTheRequestOfARemovedSender(t *testing.T) {
+	s := newTiedBank(t)
+	s.order(asItIs)
+	s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
+	s.report("o/1", Complete{Status: Failure, Cause: declined})
+	if heard, final := s.Task("o/1").Heard(); !heard || final || s.Task("o/1").Answered() {
+		t.Errorf("the request has heard=%t and final=%t, want it unconfirmed", heard, final)
+	}
+}
+
 func TestReplyArrivesInAFullFarm(t *testing.T) {
 	s := newTiedBank(t)
 	s.order(asItIs)

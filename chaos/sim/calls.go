@@ -242,7 +242,8 @@ func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
 	}
 	hasCaller := call.sender == "" && !call.isTimer
 	wantFinal := call.isFront || call.replied
-	wantHeard := wantFinal || hasCaller
+	isDeclinedRequest := call.reply != nil && call.declined && k.final == scheduler.Failed
+	wantHeard := wantFinal || hasCaller || isDeclinedRequest
 	heard, final := t.Heard()
 	call.saysFinal = final
 	isRight := heard == wantHeard && final == wantFinal

@@ -25,21 +25,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 	case *api.Reply_Activity:
 		by.moveTasks(slices.Concat(x.Activity.Timers, x.Activity.Unfinished, x.Activity.Latest, x.Activity.Failed))
 	case *api.Reply_Overview:
-		by.move(&x.Overview.Time, &x.Overview.Start)
-		for _, q := range x.Overview.Queues {
-			by.move(&q.Oldest)
-		}
-		for _, g := range slices.Concat(x.Overview.Failures, x.Overview.Retrying) {
-			by.move(&g.Newest)
-		}
-		for _, g := range []*api.FailureGroup{x.Overview.Unheard, x.Overview.Unconfirmed} {
-			if g != nil {
-				by.move(&g.Newest)
-			}
-		}
-		for _, g := range x.Overview.Waiting {
-			by.move(&g.Oldest)
-		}
+		by.moveOverview(x.Overview)
 	case *api.Reply_Status:
 		for _, w := range x.Status.Workers {
 			by.moveWorker(w)
@@ -101,6 +87,24 @@ func (by timeShift) moveTask(t *api.Task) {
 	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline, &t.CheckpointSaved)
 	if t.Error != nil {
 		t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
+	}
+}
+
+func (by timeShift) moveOverview(o *api.Overview) {
+	by.move(&o.Time, &o.Start)
+	for _, q := range o.Queues {
+		by.move(&q.Oldest)
+	}
+	for _, g := range slices.Concat(o.Failures, o.Retrying) {
+		by.move(&g.Newest)
+	}
+	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed} {
+		if g != nil {
+			by.move(&g.Newest)
+		}
+	}
+	for _, g := range o.Waiting {
+		by.move(&g.Oldest)
 	}
 }
 

@@ -26,6 +26,7 @@ type filter struct {
 	retrying     bool
 	hearing      hearing
 	skipsTimers  bool
+	otherThan    scheduler.TaskState
 	cause        string // a kind, or the cause of a group
 	details      string // pattern for matchesCause, if the request asks for only a part of the group
 	waiting      string
@@ -97,7 +98,7 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 	switch {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
-	case f.hearing != 0 && f.hearing != x.hearing:
+	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state:
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false

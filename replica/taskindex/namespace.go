@@ -55,7 +55,8 @@ func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 		own := r.firstTasks(filter{namespaces: only, skipsTimers: true}, (*searcher).searchLive)
 		a.Unfinished = slices.Concat(own, r.firstTasks(filter{names: concerned}, (*searcher).searchLive))
 		a.Failed = r.firstTasks(filter{names: concerned, state: scheduler.Failed}, (*searcher).searchFinished)
-		a.Latest = r.firstTasks(filter{namespaces: only}, (*searcher).searchFinished)
+		// Each move of a named timer cancels a task, and these would crowd out the calls.
+		a.Latest = r.firstTasks(filter{namespaces: only, otherThan: scheduler.Cancelled}, (*searcher).searchFinished)
 		slices.SortFunc(a.Latest, func(x, y *api.Task) int { // the table orders the calls of one commit by their IDs
 			return cmp.Or(cmp.Compare(y.Finished, x.Finished), cmp.Compare(y.Order, x.Order))
 		})

@@ -37,6 +37,15 @@ func newBank(t *testing.T) *indexedState {
 	return f
 }
 
+func TestCancelledTimerIsNoLatestCall(t *testing.T) {
+	f := newBank(t)
+	f.apply(&scheduler.Cancel{ID: "timer"})
+	a := f.ask(&api.Call{Op: &api.Call_GetActivity{GetActivity: &api.GetActivity{Namespace: "acct-1"}}}, nil).GetActivity()
+	if len(a.Latest) != 2 || a.Latest[0].Id != "accepted" {
+		t.Errorf("the latest calls are %v, want accepted and declined", a.Latest)
+	}
+}
+
 func TestActivityOfAnObject(t *testing.T) {
 	f := newBank(t)
 	check := func(namespace string, token *scheduler.Token, want string) {

@@ -54,6 +54,13 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 			return newID("task ID", scheduler.RunID(c.Name, c.ID), farm)
 		}
 		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
+	}
+	return changeOfExisting(c)
+}
+
+// changeOfExisting continues Command with the commands that name an existing task, job, worker or token.
+func changeOfExisting(c scheduler.Command) *Refusal {
+	switch c := c.(type) {
 	case *scheduler.Retry:
 		if len(c.Request) > scheduler.MaxIDBytes {
 			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)

@@ -2,7 +2,6 @@ package office
 
 import (
 	"fmt"
-	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -20,14 +19,10 @@ type sale struct {
 
 func newSale(t *testing.T) *sale {
 	s := &sale{Farm: farmtest.New(t, &Order{}, &Seat{}, &Payment{}), t: t}
-	web.Transport = s
+	server := httptest.NewServer(&s.provider)
+	t.Cleanup(server.Close)
+	s.Args = map[string]string{"provider": server.URL}
 	return s
-}
-
-func (s *sale) RoundTrip(r *http.Request) (*http.Response, error) {
-	w := httptest.NewRecorder()
-	s.provider.ServeHTTP(w, r)
-	return w.Result(), nil
 }
 
 func (s *sale) call(namespace string, method, arg any) {

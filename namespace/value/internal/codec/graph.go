@@ -26,7 +26,7 @@ type Graph struct {
 	memory          []located // all regions except maps; mergeRegions sets their addresses
 	maps            []*region
 	work            []walkItem
-	groups          groups // of the roots that share memory
+	groups          Groups // of the roots that share memory
 	nodes           int
 	current         *region     // region that is being walked
 	known           ObjectIndex // if set, the walk stops at its objects, and a writer uses their numbers

@@ -1,11 +1,11 @@
 package codec
 
-// groups divides numbers into disjoint sets. It is a union-find structure.
-type groups []int32
+// Groups divides numbers into disjoint sets. It is a union-find structure.
+type Groups []int32
 
 // NewGroups returns a group for each number below n.
-func NewGroups(n int) groups {
-	g := make(groups, n)
+func NewGroups(n int) Groups {
+	g := make(Groups, n)
 	for i := range g {
 		g[i] = int32(i)
 	}
@@ -13,7 +13,7 @@ func NewGroups(n int) groups {
 }
 
 // First returns the lowest number in the group of i.
-func (g groups) First(i int32) int32 {
+func (g Groups) First(i int32) int32 {
 	for g[i] != i {
 		g[i] = g[g[i]]
 		i = g[i]
@@ -22,7 +22,7 @@ func (g groups) First(i int32) int32 {
 }
 
 // Join joins the groups of two numbers.
-func (g groups) Join(a, b int32) {
+func (g Groups) Join(a, b int32) {
 	a, b = g.First(a), g.First(b)
 	if a != b {
 		g[max(a, b)] = min(a, b)

@@ -26,9 +26,9 @@ import (
 	"unsafe"
 )
 
-// wellKnownNames has pointers to variables of the standard library. Encode writes these pointers
-// by name, so that err == io.EOF still holds after Decode. WellKnownByName is the inverse.
-var wellKnownNames, WellKnownByName = func() (map[unsafe.Pointer]string, map[string]reflect.Value) {
+// WellKnownByName has pointers to variables of the standard library. Encode writes these pointers
+// by name, so that err == io.EOF still holds after Decode. wellKnownNames is the inverse.
+var WellKnownByName, wellKnownNames = func() (map[string]reflect.Value, map[unsafe.Pointer]string) {
 	names := map[string]any{
 		"io.EOF": io.EOF, "io.ErrUnexpectedEOF": io.ErrUnexpectedEOF, "io.ErrShortWrite": io.ErrShortWrite,
 		"io.ErrShortBuffer": io.ErrShortBuffer, "io.ErrClosedPipe": io.ErrClosedPipe, "io.ErrNoProgress": io.ErrNoProgress,
@@ -59,7 +59,7 @@ var wellKnownNames, WellKnownByName = func() (map[unsafe.Pointer]string, map[str
 		byAddr[reflect.ValueOf(v).UnsafePointer()] = n
 		byName[n] = reflect.ValueOf(v)
 	}
-	return byAddr, byName
+	return byName, byAddr
 }()
 
 // Host has variables of this process that cells can use, such as os.Stdout, by name. Encode
