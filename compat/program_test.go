@@ -148,6 +148,21 @@ func buildProgram(t *testing.T, source ...string) string {
 	return program
 }
 
+// buildStoredService compiles a file from the data of a release. It corrects the import of the library first, as a user does
+// after "make module-path".
+func buildStoredService(t *testing.T, file string) string {
+	t.Helper()
+	const released, present = `"farm` + `/tasks"`, `"farm/tasks"` // the rename changes only the second
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file, []byte(strings.ReplaceAll(string(text), released, present)), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return buildProgram(t, file)
+}
+
 // goInModule runs the go command in the folder of a module that imports the current library.
 func goInModule(t *testing.T, dir string, args ...string) {
 	t.Helper()

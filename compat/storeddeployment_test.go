@@ -54,7 +54,7 @@ func unpackDeployment(t *testing.T) *dev {
 
 // checkStoredDeployment starts the farm twice, and moves its clock in between.
 func checkStoredDeployment(t *testing.T, stopped *dev, start func(*testing.T) *dev) {
-	service := buildProgram(t, filepath.Join(stopped.dir, "service/main.go"))
+	service := buildStoredService(t, filepath.Join(stopped.dir, "service/main.go"))
 	t.Run("on the same day", func(t *testing.T) {
 		farm := start(t)
 		serveHandlers(t, farm, service)

@@ -60,7 +60,7 @@ func TestStoredFieldsOfMethods(t *testing.T) {
 // A handler that has waited for a time since that release runs when the time has come.
 func TestStoredWaitEnds(t *testing.T) {
 	farm := unpackSecured(t, storedStateFolder, 3*24*time.Hour)
-	service := buildProgram(t, filepath.Join(farm.dir, "service/main.go"))
+	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")
 	serveHandlers(t, farm, service)
 	farm.follow(t, []step{prints("handler that waits for a time", `"overdue"`, "task", "wait", "collect-customer-bob")})
@@ -91,7 +91,7 @@ func checkStoredState(t *testing.T, farm *dev) {
 
 // checkStoredHandlers checks the declared variables, the waiting handlers and the token of their worker.
 func checkStoredHandlers(t *testing.T, farm *dev) {
-	service := buildProgram(t, filepath.Join(farm.dir, "service/main.go"))
+	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
 	const declared = `[{1 2} {NaN 4} {8 16}] false <nil> 1152921504606846977 [255 0] "\xff"` + "\n"
 	if out, err := farm.program(t, service, "read").CombinedOutput(); err != nil || string(out) != declared {
 		t.Errorf("the declared variables are %q, want %q: %v", out, declared, err)

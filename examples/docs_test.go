@@ -77,7 +77,7 @@ func runPage(t *testing.T, page, bin string) {
 	// outlives the test.
 	script.WriteString("set -e\ntrap 'kill $(jobs -p) 2>/dev/null || :; wait' EXIT\n")
 	if bin != "" {
-		script.WriteString("farm dev >dev.log 2>&1 &\n" + ready)
+		script.WriteString("farm dev >dev.log 2>&1 &\n" + ready + "export FARM_ADDR=$(farm node list -o '{{.api}}' | paste -s -d, -)\n")
 	} else {
 		bin = t.TempDir()
 	}

@@ -48,7 +48,7 @@ var groupUses = []groupUse{
 	{"ns remove d{1..2}", 0, ""},
 	{"ns list -o {{.name}} d{0..9},c1", 0, "c1\nd0\nd3\n"},
 	{"token create --ns c0,d*", 0, ""},
-	{"call c* Account.Show", exitRefused, "namespace c0 has no deployment"},
+	{"call c* Account.Show", exitFailed, "namespace c0 has no deployment"},
 
 	{"ns fork c* e", exitUsage, refusedGroup},
 	{"ns export c* all.ns", exitUsage, refusedGroup},
