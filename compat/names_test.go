@@ -43,6 +43,7 @@ var needed = map[string][]string{
 		"scheduler.Deployment.Commit", "scheduler.Deployment.Slots", "scheduler.Deployment.Together", "scheduler.Deployment.Type",
 	},
 	"the process of a cell warns of variables that would stop an object":          {"namespace.WatchFields"},
+	"the command of the simulator chooses the kind of histories":                  {"chaos/sim.Search.Objects"},
 	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},
 	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},
 }

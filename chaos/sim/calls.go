@@ -146,7 +146,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 	case ok:
 		k.call.declined, k.call.stopped, k.call.mustEnd = false, false, ""
 	case check != "":
-		c.w.stats.Guarded++
+		c.w.stats.guarded++
 	case selected && k.call.orphaned: // farm can refuse it for a new object with the same name too
 	case c.isServed(k):
 		c.w.fail("retry", "call %s cannot be retried: %s", k.id, r.Detail)
@@ -216,7 +216,7 @@ func (c *checker) addMessages(k *expectedTask, x *scheduler.Complete) {
 
 // checkReply checks what a reply has been told about its request.
 func (c *checker) checkReply(k *expectedTask, told *api.RequestEnd) {
-	c.w.stats.Replies++
+	c.w.stats.replies++
 	request := k.call.request
 	succeeded := request.final == scheduler.Succeeded
 	declined := request.call.declined && request.call.replied
@@ -302,7 +302,7 @@ func (c *checker) checkCancellations() {
 			c.w.fail("timer", "selections do not leave out call %s, which its object has ended", k.id)
 		}
 		if k.call.unwanted {
-			c.w.stats.Unwanted++
+			c.w.stats.unwanted++
 		}
 	}
 	c.cancelled = nil

@@ -68,7 +68,7 @@ func (c *checker) followDeploy(x *scheduler.Deploy) {
 	if !isPlain && c.state.Level < objectsLevel {
 		c.w.fail("version", "farm accepted a service at level %d", c.state.Level)
 	}
-	c.w.stats.Deployed++
+	c.w.stats.deployed++
 	parts, newest := append([]scheduler.Deploy{*x}, x.Others...), uint64(0)
 	for i := range parts {
 		pattern := parts[i].Deployment.Pattern
@@ -191,7 +191,7 @@ func (c *checker) checkSlot(k *expectedTask, worker string) {
 	if k.pool == nil {
 		return
 	}
-	c.w.stats.Pooled++
+	c.w.stats.pooled++
 	if used := c.usedSlots(worker, k.pool); used > k.pool.slots && !k.pool.measured[worker] {
 		c.w.fail("slots", "with call %s, %s uses %d of the %d slots of its deployment", k.id, worker, used, k.pool.slots)
 	}

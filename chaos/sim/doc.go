@@ -7,7 +7,7 @@
 //	make sim SECONDS=60 SEED=1
 //	go run ./chaos/sim/simulate chaos/sim/testdata/held-not-begun.txt
 //
-// There are two kinds of histories. Draw generates tasks, jobs and transactions. DrawObjects generates the calls of
+// There are two kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
 //
 // # Real code and models

@@ -59,9 +59,9 @@ func typeOf(namespace string) string {
 	return "Seat"
 }
 
-// DrawObjects is like Draw for a farm that serves objects.
-func DrawObjects(seed uint64) *Plan {
-	d := &planner{rnd: rand.New(rand.NewPCG(seed, 89)), plan: &Plan{Seed: seed, Objects: true}}
+// drawObjects is like Draw for a farm that serves objects.
+func drawObjects(seed uint64) *Plan {
+	d := &planner{rnd: rand.New(rand.NewPCG(seed, 89)), plan: &Plan{Seed: seed, objects: true}}
 	d.plan.Nodes, d.plan.Offers = oneOf(d, 1, 3, 3), d.below(4) == 0
 	for range 1 + d.below(3) {
 		d.plan.Slots = append(d.plan.Slots, 1+d.below(2))

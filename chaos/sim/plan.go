@@ -25,7 +25,7 @@ type Plan struct {
 	Calm   bool          // without random delays, and with one command in each entry
 	Events []Event       // sorted by At
 
-	Objects bool // the farm is secured, and its workers run methods
+	objects bool // the farm is secured, and its workers run methods
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -345,7 +345,7 @@ func (p *Plan) String() string {
 	if p.Offers {
 		b.WriteString("offers\n")
 	}
-	if p.Objects {
+	if p.objects {
 		b.WriteString("objects\n")
 	}
 	if p.Calm {
@@ -431,7 +431,7 @@ func (p *Plan) parseLine(words []string) (err error) {
 		return nil
 	}
 	if words[0] == "objects" {
-		p.Objects = true
+		p.objects = true
 		return nil
 	}
 	if len(words) < 2 {

@@ -16,7 +16,7 @@ type Search struct {
 	Limit    int           // maximum number of histories; 0 means no limit
 	Parallel int           // number of histories at once; 0 means 1
 	Shrink   time.Duration // maximum time for shortening a failing history
-	Objects  bool          // use DrawObjects instead of Draw
+	Objects  bool          // search the histories of deployed objects
 }
 
 // Found is the result of a search.
@@ -36,7 +36,7 @@ func (s Search) Run() *Found {
 	f := &Found{}
 	draw := Draw
 	if s.Objects {
-		draw = DrawObjects
+		draw = drawObjects
 	}
 	var mu sync.Mutex
 	var next atomic.Uint64
@@ -82,9 +82,9 @@ func (f *Found) Report(out io.Writer) {
 		s.Events, s.Entries, s.Tasks, s.Spawned, s.Faults, s.Crashes, s.Leaders, s.Snapshots, s.Losses, s.Refused, s.Snoozed, s.Retried, s.Resized)
 	fmt.Fprintf(out, "%d transactions with writes, %d without, %d reports in series, %d reruns, %d wake-ups\n", s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
 	fmt.Fprintf(out, "%d second attempts, %d of them succeeded first\n", s.Seconds, s.Overtaken)
-	if s.Deployed > 0 {
+	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",
-			s.Deployed, s.Pooled, s.Replies, s.Unwanted, s.Guarded)
+			s.deployed, s.pooled, s.replies, s.unwanted, s.guarded)
 	}
 	if f.Failed != nil {
 		fmt.Fprintf(out, "\nthe history of seed %d breaks a promise:\n# %s\nThe shortened transcript is:\n\n%s", f.FirstSeed, strings.ReplaceAll(f.Err.Error(), "\n", "\n# "), Transcript(f.Failed))

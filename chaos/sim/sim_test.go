@@ -49,7 +49,7 @@ func TestSearchObjects(t *testing.T) {
 	if f.Failed != nil {
 		t.Fail()
 	}
-	if s := f.Stats; !testing.Short() && min(s.Deployed, s.Pooled, s.Replies, s.Unwanted, s.Guarded, s.Retried, s.Crashes) == 0 {
+	if s := f.Stats; !testing.Short() && min(s.RarestOfObjects(), s.Retried, s.Crashes) == 0 {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}
 }

@@ -61,11 +61,11 @@ type EventCounts struct {
 	SetAside  int // entries after which a worker was set aside
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
-	Deployed  int // accepted deployments
-	Pooled    int // attempts in the slots of a deployment
-	Replies   int // accepted reports of replies
-	Unwanted  int // named timers and replies that their object has ended
-	Guarded   int // retries of calls that farm had to refuse
+	deployed  int // accepted deployments
+	pooled    int // attempts in the slots of a deployment
+	replies   int // accepted reports of replies
+	unwanted  int // named timers and replies that their object has ended
+	guarded   int // retries of calls that farm had to refuse
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -98,11 +98,11 @@ func (s *EventCounts) add(o EventCounts) {
 	s.SetAside += o.SetAside
 	s.Seconds += o.Seconds
 	s.Overtaken += o.Overtaken
-	s.Deployed += o.Deployed
-	s.Pooled += o.Pooled
-	s.Replies += o.Replies
-	s.Unwanted += o.Unwanted
-	s.Guarded += o.Guarded
+	s.deployed += o.deployed
+	s.pooled += o.pooled
+	s.replies += o.replies
+	s.unwanted += o.unwanted
+	s.guarded += o.guarded
 	s.Snapshots += o.Snapshots
 }
 
@@ -336,7 +336,7 @@ func (w *world) start() {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
 	w.append(record{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
-	if w.plan.Objects {
+	if w.plan.objects {
 		w.prepareObjects()
 	}
 	w.elect()
