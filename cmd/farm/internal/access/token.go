@@ -58,7 +58,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
 			"Limits: In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list. --method needs --role call.",
 		Flags: cmdline.ClientFlags(
-			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, call, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
+			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin. The role call only calls deployed methods", Value: "read", Destination: (*string)(&o.Role)},
 			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},
 			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
 			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},

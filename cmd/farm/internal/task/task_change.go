@@ -76,15 +76,31 @@ func (a *actions) taskCancelCommand() *cli.Command {
 // parkedStates are the states in which a task can be retried and removed.
 var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
 
+// stateUsage returns the help of --state.
+func (b bulkVerb) stateUsage() string {
+	var whole, parts []string
+	for _, s := range b.states {
+		if s == tasks.Unheard || s == tasks.Unconfirmed {
+			parts = append(parts, string(s))
+		} else {
+			whole = append(whole, string(s))
+		}
+	}
+	last := len(whole) - 1
+	usage := "select only tasks in `STATE`: " + strings.Join(whole[:last], ", ") + " or " + whole[last]
+	if len(parts) > 0 {
+		usage += ". For a part of the failed tasks, use " + strings.Join(parts, " or ")
+	}
+	return fmt.Sprintf("%s (default: %s)", usage, b.defaultStates)
+}
+
 func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 	var f tasks.Filter
 	var every bool
 	verb := "task " + b.name
-	last := len(b.states) - 1
-	states := strings.Join(stateNames(b.states[:last]), ", ") + " or " + string(b.states[last])
 	flags := append(filterFlags(&f),
 		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
-		stateFlag(fmt.Sprintf("select only tasks in `STATE`: %s (default: %s)", states, b.defaultStates), &f.State, b.states...))
+		stateFlag(b.stateUsage(), &f.State, b.states...))
 	flags = append(flags, b.flags...)
 	return &cli.Command{
 		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
