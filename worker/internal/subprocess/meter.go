@@ -154,6 +154,7 @@ func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel ||
 
 // Measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
 // d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
+// The limit is zero if the attempt has ended before it reached the child.
 func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
 	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
 	if m.Fresh.Resident == 0 {
@@ -175,7 +176,8 @@ func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Siz
 	high, mapped := status.Peak, status.Mapped
 	peak := min(high, base+max(allocated, high-m.Resident()))
 	m.mapped, m.grown = mapped, mapped-m.mapped
-	if (Size{peak, mapped}).exceeds(limit) {
+	used := Size{Resident: peak, Mapped: mapped}
+	if limit != (Size{}) && used.exceeds(limit) {
 		m.exceeded.Store(true)
 	}
 	m.resetPeak(high)
