@@ -36,7 +36,7 @@ type tillShop struct {
 	dir    string
 	nodes  *localfarm.Cluster
 	client *tasks.Client
-	token  string // for HTTP; empty: that of the administrator
+	token  string // for HTTP; if empty, the administrator's token
 }
 
 func (s tillShop) must(err error) {

@@ -85,7 +85,7 @@ type Agent struct {
 	use       *api.Use // as the leader knows it; nil before the first change
 	uses      map[kinds.Name]kindUse
 	running   int  // slots with an attempt
-	pooled    int  // those of them that belong to deployments, see pools.go
+	pooled    int  // the part that belongs to deployments, see pools.go
 	withheld  int  // slots that executors occupy without an attempt
 	held      int  // running attempts whose code has ended, see Hold
 	resized   bool // the leader has been told another number of slots
