@@ -27,13 +27,13 @@ func (t *table) add(contender string, figures ...float64) {
 	t.rounds[contender] = append(t.rounds[contender], figures)
 }
 
-// print prints the medians. In brackets follows the median of the rounds' ratios to the first contender.
+// print prints the figures of each contender. A further line has the rounds' ratios to the first contender.
 func (t *table) print() error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "%s\t%s\n", t.title, strings.Join(t.units, "\t"))
 	first := t.rounds[t.contenders[0]]
 	for row, contender := range t.contenders {
-		fmt.Fprint(w, "  ", contender)
+		figureLine, ratioLine := "  "+contender, "    ratio"
 		for unit := range t.units {
 			var figures, ratios []float64
 			for i, round := range t.rounds[contender] {
@@ -42,14 +42,23 @@ func (t *table) print() error {
 					ratios = append(ratios, round[unit]/first[i][unit])
 				}
 			}
-			fmt.Fprintf(w, "\t%.2f", median(figures))
-			if row > 0 && len(ratios) > 0 {
-				fmt.Fprintf(w, " (%.2f)", median(ratios))
-			}
+			figureLine += "\t" + medianAndRange(figures)
+			ratioLine += "\t" + medianAndRange(ratios)
 		}
-		fmt.Fprintln(w)
+		fmt.Fprintln(w, figureLine)
+		if row > 0 {
+			fmt.Fprintln(w, ratioLine)
+		}
 	}
 	return w.Flush()
+}
+
+// medianAndRange returns a text such as "1.20 (1.10 to 1.45)", or "" without figures.
+func medianAndRange(figures []float64) string {
+	if len(figures) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", median(figures), slices.Min(figures), slices.Max(figures))
 }
 
 func median(figures []float64) float64 {
