@@ -80,6 +80,10 @@ packages: ## build packages, archives and images into dist: PLATFORMS=host VERSI
 test-packages: ## test the packages of this platform, the unit, the manifests and the Go module: FULL=1
 	$(GO) -C tools/dist test -count=1 -vet=off -timeout 30m ./packages ./modulepath $(if $(FULL),-full)
 
+.PHONY: test-renamed
+test-renamed: ## build farm under another module path, and open the data of all releases with it
+	$(GO) -C tools/dist test -count=1 -vet=off -timeout 1h -run '^TestRenamedModuleOpens' ./modulepath -full
+
 .PHONY: test-jupyter
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
 	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./internal/front/jupyter -jupyter

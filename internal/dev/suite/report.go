@@ -135,7 +135,7 @@ func (r *report) printRunning(now time.Time) {
 	r.print(fmt.Sprintf("... \t%v\t%s\n", now.Sub(r.began).Round(time.Second), cmp.Or(strings.Join(names, ", "), "compiling")))
 }
 
-// printSummary prints the slowest tests, the failed ones, and the totals.
+// printSummary prints the slowest tests, the failed and the skipped tests, and the totals.
 func (r *report) printSummary() {
 	slices.SortStableFunc(r.ended, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
 	r.print(fmt.Sprintf("\nThe run took %v. Its slowest tests:\n", time.Since(r.began).Round(time.Second)))
@@ -145,8 +145,8 @@ func (r *report) printSummary() {
 	count := map[string]int{}
 	for _, e := range r.ended {
 		count[e.Action]++
-		if e.Action == "fail" {
-			r.print(fmt.Sprintf("FAIL\t%s %s\n", e.Package, e.Test))
+		if e.Action != "pass" {
+			r.print(fmt.Sprintf("%s\t%s %s\n", strings.ToUpper(e.Action), e.Package, e.Test))
 		}
 	}
 	r.print(fmt.Sprintf("%d passed, %d failed, %d skipped\n", count["pass"], count["fail"], count["skip"]))

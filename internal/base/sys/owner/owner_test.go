@@ -6,6 +6,9 @@ import (
 	"testing"
 )
 
+// The test counts as long, because .ci/run never runs short tests as root.
+//
+//farm:long
 func TestGiveChangesOnlyTheSelectedFiles(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
