@@ -25,7 +25,7 @@ const pooledVersion = 191
 
 // newPool returns the slots for the calls of a version. The patterns of a service share them. The name has the number of the
 // version, because the first pattern can leave its service. It has the number of slots, because a rollback can
-// give the patterns different ones, and the calls with more slots would then take all those of the others.
+// give the patterns different numbers. In a shared pool, the calls with the higher number could take all slots.
 func (d *Deployment) newPool() placement.Pool {
 	if d.Slots == 0 {
 		return placement.Pool{}

@@ -16,7 +16,7 @@ type chore int
 
 const (
 	starting   chore = iota // delayed tasks whose time has come, see task_delay.go
-	hastening               // those of them that a new task would overtake, see portion_early.go
+	hastening               // due tasks that a new task would overtake, see portion_early.go
 	expiring                // tasks past their deadline, see task_deadline.go
 	redating                // tasks with calendar times, see calendar.go
 	cancelling              // tasks of jobs, deployments and namespaces, see job_stop.go and task_cancelcalls.go

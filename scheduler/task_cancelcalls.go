@@ -39,7 +39,7 @@ func (n *note) cause() string {
 	return "task " + n.remover + " has removed the namespace"
 }
 
-// cancelCalls begins a cancellation, and returns those of its calls that later entries will end.
+// cancelCalls begins a cancellation, and returns the calls that later entries will end.
 func (s *State) cancelCalls(n note, calls []*TaskRecord) (left []*TaskRecord) {
 	n.upTo = s.Order
 	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(cancelling)) {

@@ -104,7 +104,7 @@ func (s *scope) canCopy(name string) bool {
 	return false
 }
 
-// usedNames returns the identifiers of a declaration, without those of fields and of the members of packages.
+// usedNames returns the identifiers of a declaration, except the names of fields and of package members.
 func usedNames(declaration string) (names []string) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", "package _\n"+declaration, parser.SkipObjectResolution)
 	if err != nil { // the compiler reports it

@@ -107,8 +107,8 @@ func FailedMessages(failed []*tasks.NamespaceError) (lines []string) {
 	return lines
 }
 
-// MessageWarning returns one line for the reader of namespaces whose messages are due or have failed, or "". The command is the
-// one that runs steps. The warning is only advice, so the only error is that of a farm which does not answer.
+// MessageWarning returns one line for the reader of namespaces whose messages are due or have failed, or "". The line suggests the
+// given command for running steps. The warning is only advice, so the function fails only if the farm does not answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
 	m, err := v.Messages(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {

@@ -25,7 +25,7 @@ type execOptions struct {
 	code string     // cell, or "-" for standard input
 }
 
-// flags returns the flags that fill o. Its --timeout is that of the whole command.
+// flags returns the flags that fill o. Here --timeout limits the whole command.
 func (o *execOptions) flags() []cli.Flag {
 	options := slices.DeleteFunc(cmdline.OptionFlags(&o.task), func(f cli.Flag) bool { return f.Names()[0] == "timeout" })
 	return slices.Concat(o.stepFlags(), options, []cli.Flag{

@@ -68,8 +68,8 @@ func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 // files are a sixty-fourth of the limit.
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
-// SlotProcesses returns the number of processes for the slots of all deployments. Like those of Receivers, their files come from
-// the node's own part. They are at most a sixteenth of the limit, and a low limit leaves next to none.
+// SlotProcesses returns the number of processes for the slots of all deployments. Their open files count against the node's
+// own part, as with Receivers. They take at most a sixteenth of the limit, so a low limit permits very few processes.
 func (l Limit) SlotProcesses() int { return (l - 2*Least).share(16*PerProgram, maxSlotProcesses) }
 
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }

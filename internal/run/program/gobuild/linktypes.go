@@ -40,8 +40,8 @@ func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files m
 	return nil
 }
 
-// twinTypes finds the types that share both their name and the name of their package. It returns the names of the packages
-// by those of the types. Linking an unused twin would make the stored name of the other one ambiguous, so twins follow
+// twinTypes finds the types that share both their name and the name of their package. The result maps each type name
+// to its package names. Linking an unused twin would make the stored name of the other one ambiguous, so twins follow
 // the rule for instances.
 func twinTypes(sources []*Source) map[string][]string {
 	seen, twins := map[string]bool{}, map[string][]string{}

@@ -37,7 +37,7 @@ type encodedCall struct {
 	misfit    string // see protocol.Envelope
 }
 
-// encode checks a letter, and returns its call and that of its reply. The reply is zero unless the letter has one.
+// encode checks a letter, and encodes its call and its reply. If the letter asks for no reply, that result is zero.
 func (l Letter) encode() (call, reply encodedCall, err error) {
 	call, err = l.Call.encode(false)
 	if err != nil || l.Reply == nil {

@@ -95,7 +95,7 @@ func (t *Task) post(namespace string, call encodedCall, options any, envelope pr
 	return string(id), err
 }
 
-// encodeWith is encodeTask with the further fields of a struct, which replace those of the same name. The description can be nil.
+// encodeWith is like encodeTask, and adds the fields of a second struct, which win if names are equal. The description can be nil.
 func encodeWith(description, further any) ([]byte, error) {
 	more, err := json.Marshal(further)
 	if err != nil || description == nil {

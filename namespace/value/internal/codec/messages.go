@@ -85,7 +85,7 @@ type MessageField struct {
 	Wrapper reflect.Type // for a member of a oneof: the struct whose only field it is
 }
 
-// MessageFields returns the declared fields among those of a struct.
+// MessageFields returns the fields of a struct that its protobuf message declares.
 func MessageFields(fields []Field) (list []MessageField) {
 	for i, f := range fields {
 		tag := ParseProtoTag(f.Tag, "protobuf")

@@ -38,7 +38,7 @@ type TypeTable struct {
 	Header []byte
 }
 
-// NewTable returns an empty table whose numbers follow those of another table, which can be nil.
+// NewTable returns an empty table that continues the numbering of the given table, which can be nil.
 func NewTable(base *TypeTable) *TypeTable {
 	t := &TypeTable{Base: base, index: map[string]int{}}
 	if base != nil {

@@ -19,7 +19,7 @@ func (e *ChangedError) Error() string { return "type " + e.Type + " has changed:
 // types.
 type oldTypePlanner struct {
 	r     *Reader
-	known []*Plan // plans of the types whose numbers precede those of descs
+	known []*Plan // plans of the first types; descs continues their numbering
 	descs []TypeDesc
 	plans map[oldTypeKey]*Plan
 }
