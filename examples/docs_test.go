@@ -229,7 +229,7 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
-		"workers", "handlers", "incidents", "troubleshooting", "faq",
+		"workers", "handlers", "incidents", "steps", "troubleshooting", "faq",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
