@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
+	"farm/tasks/internal/conn"
 )
 
 // Connect connects to the farm that the command farm would use in this folder. That is the first of these:
@@ -17,8 +19,9 @@ import (
 //  2. the local farm of this folder, or of the nearest one above it
 //  3. the farm of the newest "farm login"
 //
-// Unlike the command, Connect never starts a local farm. The error is ErrUnavailable if that farm is not running, and
-// otherwise as for [Dial]. [Options] says where the token comes from.
+// Unlike the command, Connect neither starts a local farm nor keeps it running, so use "farm dev". If that farm is not
+// running, the error is ErrUnavailable, even after a login. Other errors are those of [Dial].
+// [Options] says where the token comes from.
 func Connect(ctx context.Context) (*Client, error) { return Options{}.Connect(ctx) }
 
 // Connect is like the function [Connect], with these options.
@@ -26,15 +29,36 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	if addrs := credential.OrLogin(os.Getenv("FARM_ADDR")); addrs != "" {
 		return o.Dial(ctx, strings.Split(addrs, ",")...)
 	}
-	dir, _ := localdir.Find()
-	local, claim, err := localdir.Attach(ctx, dir)
-	if errors.Is(err, localdir.ErrNotRunning) {
-		return nil, fmt.Errorf(`%w: %w: start "farm dev", or set FARM_ADDR`, ErrUnavailable, err)
-	}
+	local, claim, err := o.attachLocal(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the local farm in %s: %w", dir, err)
+		return nil, err
 	}
 	// A service must not keep the claim, because a command that has started the farm would wait for it.
 	defer localdir.Unlock(claim)
-	return o.Dial(ctx, local.Addrs...)
+	c, err := o.Dial(ctx, local.Addrs...)
+	if own, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != own {
+		return nil, fmt.Errorf("the farm of this folder runs on the machine %s, so use it from there: %w", local.Host, err)
+	}
+	return c, err
+}
+
+// attachLocal is localdir.Attach for the local farm, with the timeout and the errors of Dial.
+func (o Options) attachLocal(ctx context.Context) (*localdir.Running, *os.File, error) {
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(o.Timeout, DefaultTimeout))
+	defer cancel()
+	dir, found := localdir.Find()
+	local, claim, err := localdir.Attach(limited, dir)
+	switch {
+	case err == nil:
+		return local, claim, nil
+	case !found:
+		return nil, nil, fmt.Errorf(`%w: %w: start "farm dev", or set FARM_ADDR`, ErrUnavailable, err)
+	case errors.Is(err, localdir.ErrNotRunning):
+		err = fmt.Errorf(`%w: start it with "farm dev --dir %s", or set FARM_ADDR`, ErrUnavailable, dir)
+	case ctx.Err() != nil:
+		err = conn.ContextError(ctx)
+	case limited.Err() != nil:
+		err = fmt.Errorf("%w: it is still starting or stopping", ErrUnavailable)
+	}
+	return nil, nil, fmt.Errorf("the local farm in %s: %w", dir, err)
 }

@@ -1,11 +1,14 @@
 package tasks
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/base/sys/filelock"
 	"farm/internal/base/sys/localdir"
@@ -42,4 +45,37 @@ func TestConnectFindsTheFarmOfTheCommand(t *testing.T) {
 		}
 		c.Close()
 	}
+}
+
+func TestConnectExplainsALocalFarmThatItCannotUse(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("FARM_CONFIG_DIR", t.TempDir())
+	t.Setenv("FARM_ADDR", "")
+	expect := func(ctx context.Context, want error, text string) {
+		t.Helper()
+		_, err := Options{Timeout: 20 * time.Millisecond}.Connect(ctx)
+		if !errors.Is(err, want) || !strings.Contains(err.Error(), text) {
+			t.Errorf("got %v, want %v with %q", err, want, text)
+		}
+	}
+	if err := os.Mkdir(".farm", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	expect(t.Context(), ErrUnavailable, "farm dev --dir .farm")
+
+	lock, err := localdir.Lock(".farm/lock", filelock.Exclusive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer localdir.Unlock(lock)
+	expect(t.Context(), ErrUnavailable, "still starting")
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	expect(expired, ErrTimeout, "in .farm")
+
+	// An invalid address lets Dial fail at once.
+	if err := os.WriteFile(".farm/cluster.json", []byte(`{"addrs":[""],"host":"elsewhere"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect(t.Context(), ErrInvalid, "on the machine elsewhere")
 }
