@@ -11,7 +11,10 @@
 //
 //	type Account struct{ Money int }
 //
-//	func (a *Account) Deposit(n int) { a.Money += n }
+//	func (a *Account) Deposit(n int) int {
+//		a.Money += n
+//		return a.Money
+//	}
 //
 //	func (a *Account) Pay(to string, n int) error {
 //		if n < 0 || n > a.Money {
@@ -39,6 +42,6 @@
 // package-level variables, unless the task runs the function main. In a process that no worker has started, they describe an
 // empty task. Sending, submitting and removing panic there, except in a test.
 //
-// Cells have a package farm too. It adds Wait, and lacks To, CancelTimer, ExactResult and RemoveNamespace. The functions whose
-// names begin with Internal serve only the code that farm generates.
+// Cells, the lines of Go that "farm exec" runs, have a package farm too. It adds Wait, and lacks To, CancelTimer, ExactResult
+// and RemoveNamespace. The functions whose names begin with Internal serve only the code that farm generates.
 package farm

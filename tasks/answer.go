@@ -90,6 +90,8 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 // error will be Unconfirmed, so that an operator sees it. Run does that in the background when its context ends.
 //
 // Detach does nothing for finished calls and other tasks, or below feature level 8.
+//
+// It serves farm's own tools, and other programs do not need it.
 func (c *Client) Detach(ctx context.Context, id string) error {
 	known, err := c.conn.SeemsToHave(ctx, feature.FinalAnswers)
 	if known {

@@ -8,6 +8,7 @@ import (
 // Handle registers fn as the handler with the given name. It panics if the name is invalid or already in use.
 //
 // Deprecated: Use [Declare] and [Handler.Handle]. A declared handler refuses an input with unknown fields, which Handle ignores.
+// Declare panics if JSON cannot carry a part of In, such as an unexported field.
 func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
 	m.add(newHandler(name, fn, false), options)
 }
@@ -15,6 +16,7 @@ func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In
 // HandleFunc registers a handler without a result. It is otherwise like Handle.
 //
 // Deprecated: Use [Declare] with the result type struct{}, and [Handler.Handle]. The result is then {} instead of null.
+// The differences of [Handle] apply too.
 func HandleFunc[In any](m *Mux, name string, fn func(ctx context.Context, in In) error, options ...HandlerOption) {
 	Handle(m, name, func(ctx context.Context, in In) (*struct{}, error) { return nil, fn(ctx, in) }, options...)
 }
@@ -22,7 +24,8 @@ func HandleFunc[In any](m *Mux, name string, fn func(ctx context.Context, in In)
 // Submit submits a call of a handler with one input. t has the other options of the task; its
 // Handler and Input must be empty. An input with text that is not valid UTF-8 is ErrInvalid.
 //
-// Deprecated: Use [Handler.Submit]. It also refuses an input that JSON would change, and a unique key that other work holds.
+// Deprecated: Use [Handler.Submit], and [Handler.With] for an ID. It also refuses an input that JSON would change, and a
+// unique key that other work holds.
 func Submit[In any](ctx context.Context, c *Client, handler string, in In, t Task) (*Submitted, error) {
 	if err := t.setCall(handler, in); err != nil {
 		return nil, err
@@ -51,8 +54,8 @@ func SubmitMany[In any](ctx context.Context, c *Client, handler string, in []In,
 // Call submits a call of a handler, waits until the task has ended, and returns the handler's
 // result. If the task failed or was cancelled, the error is a *TaskError. Unique keys work as in Client.Run.
 //
-// Deprecated: Use [Handler.Call]. It also refuses an input that JSON would change, and the result of another input with the same
-// unique key.
+// Deprecated: Use [Handler.Call]. It also refuses an input that JSON would change, a result that [Handler.Decode] finds
+// incomplete, and the result of another input with the same unique key.
 func Call[Out, In any](ctx context.Context, c *Client, handler string, in In, t Task) (out Out, err error) {
 	if err := t.setCall(handler, in); err != nil {
 		return out, err

@@ -15,6 +15,7 @@ import (
 // their JSON too: an int becomes a float64. A large value travels only once.
 //
 // Deprecated: Use [Var.Push]. It gives a new variable the Go type, so cells see a struct instead of a map.
+// It calls no JSON methods, and refuses a variable that may hold their output. It needs feature level 6.
 func (v *View) Push(ctx context.Context, key string, x any) error {
 	return v.push(ctx, key, reflect.ValueOf(x), value.Plain)
 }
@@ -22,7 +23,8 @@ func (v *View) Push(ctx context.Context, key string, x any) error {
 // Pull reads a variable from each namespace of a view, like Namespace.Get. The values are in the
 // order of the view. After an error there are none.
 //
-// Deprecated: Use [Var.Pull]. It reads by Go field names, ignores JSON tags and methods, and refuses to lose a field.
+// Deprecated: Use [Var.Pull]. It returns ErrInvalid instead of losing a field.
+// It calls no JSON methods, and refuses a variable that may hold their output.
 func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	return pull[T](ctx, v, key, value.Loose)
 }
@@ -36,6 +38,7 @@ func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 // type that fits the JSON of T or, if T is an interface, of all values. So cells see structs as maps in a []any.
 //
 // Deprecated: Use [Var.Scatter]. It gives a new variable the Go type, so cells see structs instead of maps.
+// It calls no JSON methods, and refuses a variable that may hold their output. It needs feature level 6.
 func Scatter[T any](ctx context.Context, v *View, key string, values []T) error {
 	if values == nil {
 		values = []T{}
@@ -65,7 +68,8 @@ func Scatter[T any](ctx context.Context, v *View, key string, values []T) error 
 // Gather returns the elements of a slice that is distributed over the namespaces of a view, in the
 // order of the view. It is the opposite of Scatter.
 //
-// Deprecated: Use [Var.Gather]. It reads by Go field names, ignores JSON tags and methods, and refuses to lose a field.
+// Deprecated: Use [Var.Gather]. It returns ErrInvalid instead of losing a field.
+// It calls no JSON methods, and refuses a variable that may hold their output.
 func Gather[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	all, err := gather[[]T](ctx, v, key, value.Loose)
 	if len(all) == 0 {

@@ -7,8 +7,8 @@
 //
 // # Contexts
 //
-// A context is a namespace with variables, in which Go code runs. A [View] is a group of them, and a [Var] reads and writes
-// a variable:
+// A context is a namespace with variables, in which Go code runs. A [View] is a group of them, a [Var] reads and writes
+// a variable, and [View.Exec] runs a cell, which is a few lines of Go:
 //
 //	var Xs = tasks.DeclareVar[[]int]("xs")
 //	var Sum = tasks.DeclareVar[int]("sum")
@@ -19,7 +19,8 @@
 //	sums, err := Sum.Pull(ctx, view)
 //
 // [Client.Build] compiles your own package instead, and [CallEach] calls a [Program.Method] in each context.
-// [Client.Update] changes several variables in one transaction.
+// With [View.WithMessages], such a step also waits for the messages that it sends. [Client.Update] changes several variables
+// in one transaction.
 //
 // # Objects
 //

@@ -23,6 +23,33 @@ func ExampleDeclareVar() {
 	// Output: {apple 3} <nil>
 }
 
+// Both balances change together, or neither does.
+func ExampleClient_Update() {
+	money := tasks.DeclareVar[int]("money")
+	ctx := context.Background()
+	farm, c := withoutWorkers()
+	defer farm.Close()
+
+	add := func(account tasks.Scope, amount int) error {
+		balance, err := money.Get(ctx, account)
+		if err != nil && !errors.Is(err, tasks.ErrNotFound) { // a new account has no variable
+			return err
+		}
+		return money.Set(ctx, account, balance+amount)
+	}
+	err := c.Update(ctx, func(tx *tasks.Tx) error {
+		if err := add(tx.Namespace("ann"), -30); err != nil {
+			return err
+		}
+		return add(tx.Namespace("bob"), 30)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(money.Pull(ctx, c.View("ann", "bob")))
+	// Output: [-30 30] <nil>
+}
+
 // Scatter divides a slice among four namespaces. Pull returns the parts, and Gather joins them.
 func ExampleVar_Scatter() {
 	xs := tasks.DeclareVar[[]int]("xs")
@@ -81,6 +108,35 @@ func ExampleView_Exec() {
 		log.Fatal(err)
 	}
 	fmt.Println(sum.Pull(ctx, view))
+}
+
+// Each of four contexts calls a compiled method. The example needs a running farm, and this package in the folder model:
+//
+//	package model
+//
+//	import "slices"
+//
+//	type Shard struct{ Xs []int }
+//
+//	func (s *Shard) Has(x int) bool { return slices.Contains(s.Xs, x) }
+func ExampleCallEach() {
+	xs := tasks.DeclareVar[[]int]("Xs") // the name of the field
+	ctx := context.Background()
+	c, err := tasks.Connect(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	program, err := c.Build(ctx, "./model", tasks.BuildOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	view := c.View("c0", "c1", "c2", "c3")
+	if err := xs.Scatter(ctx, view, []int{2, 3, 5, 7, 11, 13}); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(tasks.CallEach[bool](ctx, view, program.Method("Shard.Has", 7)))
 }
 
 // Purse stands for a type of the deployed package.

@@ -63,7 +63,7 @@ type Task struct {
 	// of its first cell, and a task with another one fails. "ssa" is another name for "vm", and
 	// the one that farm returns.
 	Engine string
-	// Handler is the name of a compiled function of a worker, instead of Source. See Handle. Input
+	// Handler is the name of a compiled function of a worker, instead of Source. See Declare. Input
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.
 	Handler string
 	Input   json.RawMessage

@@ -23,8 +23,11 @@ import (
 // task or Set in it creates the namespace on the farm.
 //
 //	n := c.Namespace("alice")
-//	err := n.Set(ctx, "prices", []float64{2.5, 4})
+//	err := tasks.DeclareVar[[]float64]("prices").Set(ctx, n, []float64{2.5, 4})
 //	info, err := n.Exec(ctx, "prices[0] * 3") // info.Value is 7.5
+//
+// Read and write its variables with a [Var]. A program that does not know their Go types uses [Namespace.Variable] and
+// [Namespace.SetJSON].
 type Namespace struct {
 	c        *Client
 	name     string

@@ -191,6 +191,8 @@ func (tx *Tx) Namespace(name string) TxNamespace { return TxNamespace{tx, name} 
 
 // Get is Namespace.Get in the transaction, whose own writes it sees. It returns ErrConflict if an
 // earlier read is outdated. Return that error: the function or handler then runs again.
+//
+// Prefer [Var.Get], which accepts a TxNamespace.
 func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, v, value.Loose) }
 
 func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
@@ -213,6 +215,8 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode
 
 // Set is Namespace.Set in the transaction. If the value does not fit the variable, or if a method of
 // the variable's type must decode it, the commit fails with ErrInvalid.
+//
+// Prefer [Var.Set], which accepts a TxNamespace.
 func (n TxNamespace) Set(key string, v any) error {
 	return n.set(n.tx.ctx, key, reflect.ValueOf(v), value.Loose)
 }

@@ -45,6 +45,9 @@ func (v Var[T]) Name() string { return v.name }
 
 // Get returns the value of the variable. Fields that the stored value lacks are zero. Errors include ErrNotFound, and
 // ErrInvalid if T cannot hold the value, for example because a later deployment has filled a new field.
+//
+// In a transaction, Get sees its writes, and returns ErrConflict if an earlier read is outdated. Return that error: the
+// function or handler then runs again.
 func (v Var[T]) Get(ctx context.Context, in Scope) (T, error) {
 	var x T
 	err := in.get(ctx, v.name, &x, value.Exact)

@@ -63,7 +63,9 @@ func (n *Namespace) variable(ctx context.Context, key string) (v *Variable, err 
 }
 
 // Get reads a variable into v, like json.Unmarshal. It also reads unexported fields, NaN and infinities, and pointers
-// that refer to one value still do in v. See also [Var].
+// that refer to one value still do in v.
+//
+// Prefer [Var.Get]. Use Get to read only some fields of a value, or to let the JSON methods of a type decode it.
 func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 	return n.get(ctx, key, v, value.Loose)
 }
