@@ -129,14 +129,17 @@ func FromEnvironment() (*Token, error) {
 	return nil, nil
 }
 
-// runningFolders returns the folders in which local farms may have announced themselves.
+// runningFolders returns the folders in which local farms may have announced themselves, the nearest first.
+//
+// If machines share a home, their farms can announce the same addresses. The token of another folder's farm would
+// silently connect to that farm, while the right token makes the connection fail. So the configuration folder comes last.
 func runningFolders() (out []string) {
-	if dir, err := ConfigFolder(); err == nil {
-		out = append(out, dir)
-	}
 	dir, _ := os.Getwd()
 	for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
 		out = append(out, filepath.Join(dir, datafolder.Local))
+	}
+	if config, err := ConfigFolder(); err == nil {
+		out = append(out, config)
 	}
 	return out
 }
