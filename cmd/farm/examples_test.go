@@ -85,8 +85,11 @@ func TestExamplesOfVerbs(t *testing.T) {
 			if !strings.HasPrefix(strings.Join(args, " ")+" ", path+" ") {
 				t.Errorf("%s: not an example of %s", line, path)
 			}
-			needsLevel := path == "task remove" && slices.Contains(args, "--force")                                               // the fake farm has the first feature level
-			if needsLevel || slices.Contains(readOnly, path) || strings.Contains(line, " ./") || strings.Contains(line, " -- ") { // the fake farm has no programs and commands
+			// The fake farm has the first feature level, and neither a search nor programs and commands.
+			needsLevel := path == "task remove" && slices.Contains(args, "--force")
+			needsSearch := slices.Contains(args, "unheard")
+			needsProcess := strings.Contains(line, " ./") || strings.Contains(line, " -- ")
+			if needsLevel || needsSearch || needsProcess || slices.Contains(readOnly, path) {
 				readExample(t, path, line, args)
 				continue
 			}
