@@ -28,7 +28,7 @@ func warnOnce(format string, args ...any) {
 // WarnOfDropped names a field with data that the JSON of some arguments lacks. They must have JSON, and so no cycle.
 func WarnOfDropped(args []any) {
 	if field := droppedValue(reflect.ValueOf(args)); field != "" {
-		warnOnce("farm.Input drops the field %s: export it, give it the tag `json:\"-\"`, or pass the value to farm.SendWith", field)
+		warnOnce("farm.Input drops the field %s: export it, give it the tag `json:\"-\"`, or send the value with farm.To", field)
 	}
 }
 
