@@ -144,13 +144,13 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	}
 	machine := offer.Detect()
 	offer.SetOwnMemory(o.ownMemory)
-	warnOfLittleMemory(o.Logger)
 	limitHeap(ctx, machine.Own())
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {
 		return err
 	}
+	warnOfLittleMemory(o.Logger)
 	if o.offer.CPUs > 0 {
 		logOffer(o.Logger.With("node", n.ID()), "node", machine, o.offer)
 	}
