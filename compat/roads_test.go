@@ -60,14 +60,16 @@ func writeFolder(t *testing.T, dir string, contents map[string]string) (files []
 	return files
 }
 
+// expectedWarnings matches the warnings that the generated values cause on purpose.
+var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: (of the type \S+ farm stores the unexported fields|a \S+ has slices that overlap).*\n`)
+
 // checkRoads runs a command for the program with a new farm.
 func checkRoads(t *testing.T, binary string, command ...string) {
 	args := []string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off", "--data", "data", "--slots", "3"}
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), "FARM_ADDR="+start(t, binary, t.TempDir(), nil, nodeReadyLine, args).addrs)
 	out, err := cmd.CombinedOutput()
-	// The generated types mix exported and unexported fields on purpose.
-	out = regexp.MustCompile(`(?m)^.* WARN farm: of the type \S+ farm stores the unexported fields .*\n`).ReplaceAll(out, nil)
+	out = expectedWarnings.ReplaceAll(out, nil)
 	if err != nil || !regexp.MustCompile(`^compared [1-9]\d+\n$`).Match(out) {
 		t.Fatalf("the program ended with %v:\n%s", err, out)
 	}
