@@ -48,7 +48,7 @@ var (
 	ErrDraining = errors.New("the worker is stopping")
 )
 
-// WorkerOptions configure a worker. The zero value has the defaults.
+// WorkerOptions configure a worker. The zero value has the defaults. A worker serves its handlers in all queues.
 type WorkerOptions struct {
 	// Name of the worker, unique in the farm. Empty: the host's name with a random part. A new
 	// worker replaces a running one with the same name, whose Serve then returns ErrConflict.
