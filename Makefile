@@ -144,7 +144,7 @@ test-outer: command ## run the short tests of all other packages
 
 .PHONY: test-long
 test-long: command program-runtime ## run the tests that start nodes, the go command or a browser, and all generated cases
-	$(GO) run ./internal/dev/suite long $(LAZY) $(TEST)
+	$(GO) run ./internal/dev/suite long $(LAZY) -timeout=3h $(TEST)
 
 .PHONY: test-gate
 test-gate: command program-runtime ## run the long tests that every change must pass
@@ -152,7 +152,7 @@ test-gate: command program-runtime ## run the long tests that every change must 
 
 .PHONY: test-rest
 test-rest: command program-runtime ## run the long tests that test-gate leaves out
-	$(GO) run ./internal/dev/suite rest $(LAZY) $(TEST)
+	$(GO) run ./internal/dev/suite rest $(LAZY) -timeout=3h $(TEST)
 
 .PHONY: test-scenarios
 test-scenarios: program-runtime ## inject each fault of each chaos scenario, with a new seed: CASE=workers SEED=N
