@@ -215,7 +215,7 @@ func TestCompletionAndInspection(t *testing.T) {
 		`_ = "😀"; größe.|`:       "[X Y] 15 15",
 		"%reset\ngrö| = point{}": "[größe] 7 10",
 		"%plot line größe.X|":    "[X] 17 18",
-		"1\n%p|":                 "[%plot %partial] 2 4",
+		"1\n%p|":                 "[%plot %partial %push %pull] 2 4",
 		"%%px\nremo|":            "[remote] 5 9",
 	} {
 		if m := ask("complete_request", code); fmt.Sprint(m.Matches, m.CursorStart, m.CursorEnd) != want {
