@@ -31,11 +31,11 @@ func unpack(name, dir string) error {
 }
 
 // Each fixture contains a namespace with a function and a counter. fixtureTasks tasks have
-// increased the counter; fixtureTask is the ID of the last one.
+// increased the counter. These tasks are past their retention period, so only package compat, which
+// sets the clock, can check the finished tasks of a release.
 const (
 	fixtureSpace = "kept"
 	fixtureTasks = 20
-	fixtureTask  = "kept-task-19"
 )
 
 // checkFixture checks that the data of the fixture is complete and usable.
@@ -45,11 +45,7 @@ func (x *run) checkFixture(ctx context.Context) error {
 	if err := cl.Namespace(fixtureSpace).Get(ctx, "n", &n); err != nil || n != fixtureTasks {
 		x.violate(promiseDurable, "in data of the oldest format, %s.n is %d (%v), want %d", fixtureSpace, n, err, fixtureTasks)
 	}
-	i, err := cl.Get(ctx, fixtureTask)
-	if err != nil || string(i.Value) != fmt.Sprint(fixtureTasks) {
-		x.violate(promiseDurable, "in data of the oldest format, task %s is wrong: %v (%v)", fixtureTask, i, err)
-	}
-	i, err = cl.Namespace(fixtureSpace).Exec(ctx, "twice(n)")
+	i, err := cl.Namespace(fixtureSpace).Exec(ctx, "twice(n)")
 	if err != nil || string(i.Value) != fmt.Sprint(2*fixtureTasks) {
 		x.violate(promiseDurable, "in data of the oldest format, twice(n) is wrong: %v (%v)", i, err)
 	}
