@@ -258,7 +258,12 @@ var mutations = []mutation{
 		`	switch {`}}, []string{"job", "once"}, "1"},
 	{"the newest task of a namespace runs first", false, []edit{{"scheduler/task_life.go",
 		`		s.joinLine(n, t)`,
-		`		n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)`}}, []string{"order", "line", "replicas"}, "1"},
+		`		if len(n.tasks) > 0 && n.running == 0 {
+			s.delayed.remove(n.tasks[0])
+			s.placement.Dequeue(&n.tasks[0].placing)
+		}
+		n.tasks = append(n.tasks[:n.running:n.running], append([]*TaskRecord{t}, n.tasks[n.running:]...)...)
+		s.namespaces.countLine(n)`}}, []string{"order", "line", "replicas"}, "1"},
 	{"the state file contains a wrong index", true, []edit{{"fsm/flush.go",
 		`	return m.generation - 1, m.pos, pageBytes
 }`,
@@ -522,7 +527,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 `}}, []string{"serial"}, "1"},
 	{"a transaction commits only its first write", false, []edit{{"scheduler/transaction_access.go",
 		`!w.Delta.Empty() {`,
-		`i == 0 {`}}, []string{"money"}, "1"},
+		`i == 0 {`}}, []string{"money", "serial"}, "1"},
 	{"a transaction writes without a place", false, []edit{{"scheduler/transaction_access.go",
 		`first != nil && first != t {`,
 		`first != nil && false {`}}, []string{"line"}, "1"},
