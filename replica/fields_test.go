@@ -72,7 +72,8 @@ func valuesFor(m protoreflect.Message, f protoreflect.FieldDescriptor) iter.Seq2
 				return
 			}
 		}
-		if f.Message() == nil {
+		isRecursive := f.Message() == m.Descriptor() // its variants would never end
+		if f.Message() == nil || isRecursive {
 			return
 		}
 		inner := proto.Clone(m.Interface()).ProtoReflect().Mutable(f)
