@@ -15,6 +15,12 @@ import (
 func retainedSize(s *State, key string) uint64 {
 	rec := s.rec.Get(key)
 	size := uint64(len(rec))
+	if strings.HasPrefix(key, "t/") && mustTask(rec).options().expiredMessage {
+		// A task counts with the size that it had at its end, and this mark comes later.
+		unmarked := mustTask(rec)
+		unmarked.Options.expiredMessage = false
+		size = uint64(len(unmarked.append(nil)))
+	}
 	if strings.HasPrefix(key, "t/") && mustTask(rec).LargeResult != nil {
 		size += mustTask(rec).LargeResult.Size
 	}
