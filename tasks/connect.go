@@ -20,7 +20,7 @@ import (
 //  3. the farm of the newest "farm login"
 //
 // Unlike the command, Connect neither starts a local farm nor keeps it running, so use "farm dev". If that farm is not
-// running, the error is ErrUnavailable, even after a login. Other errors are those of [Dial].
+// running, the error is ErrUnavailable, even after a login. Otherwise Connect fails as [Dial] does.
 // [Options] says where the token comes from.
 func Connect(ctx context.Context) (*Client, error) { return Options{}.Connect(ctx) }
 
