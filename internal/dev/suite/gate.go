@@ -77,7 +77,6 @@ var gateChoices = map[string]choice{
 	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},
 	"farm/internal/run/program/gobuild": {only: []string{
 		"TestCheckCall", "TestErrorsNameTheUsersCode", "TestProgramsGetTheRuntimeInsteadOfTheLibrary", "TestSameSourceGivesSameBytes",
-		"TestStoredTypesStayLinked",
 	}},
 	"farm/internal/run/sandbox": {except: []string{
 		"TestKernelOfRHEL9", "TestOldestKernel", "TestOldKernelWithoutTheSandbox", "TestRulesHoldInThePackagedService",

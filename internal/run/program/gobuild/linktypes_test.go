@@ -7,9 +7,6 @@ import (
 
 // The program creates no event, so only farm's files keep the texts of their methods in the executable.
 func TestStoredTypesStayLinked(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program with methods")
-	}
 	program := build(t, tree{
 		"go.mod": goMod,
 		"events/v2/events.go": `package events
