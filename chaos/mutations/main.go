@@ -3,6 +3,7 @@
 //
 //	go run ./chaos/mutations             list the mutations
 //	go run ./chaos/mutations NAME        build farm with one, and run the scenario that must fail
+//	go run ./chaos/mutations NAME,NAME   do the same for several mutations
 //	go run ./chaos/mutations all         do the same for all mutations
 //
 // It does not change the checkout. The exit code is 0 if the report named the expected promise.
@@ -48,10 +49,14 @@ func run(args []string) error {
 		}
 		return nil
 	}
-	chosen := func(m mutation) bool { return args[0] == m.name || args[0] == "all" }
-	if !slices.ContainsFunc(mutations, chosen) {
-		return fmt.Errorf("there is no mutation %q", args[0])
+	names := strings.Split(args[0], ",")
+	for _, name := range names {
+		exists := slices.ContainsFunc(mutations, func(m mutation) bool { return m.name == name })
+		if !exists && args[0] != "all" {
+			return fmt.Errorf("there is no mutation %q", name)
+		}
 	}
+	chosen := func(m mutation) bool { return args[0] == "all" || slices.Contains(names, m.name) }
 	dir, err := os.MkdirTemp("", "farm-mutations-")
 	if err != nil {
 		return err
