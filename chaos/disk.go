@@ -411,9 +411,8 @@ const (
 )
 
 // manyEntries writes values until the log reaches an index. Most of the values are small.
+// Each entry waits for the disk, so a slow machine gets time for as long as the log grows.
 func (x *run) manyEntries(ctx context.Context, until uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*healthLimit)
-	defer cancel()
 	write, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for i := range 3 {
@@ -430,13 +429,22 @@ func (x *run) manyEntries(ctx context.Context, until uint64) error {
 	}
 	defer wg.Wait()
 	defer stop()
-	return poll(ctx, func() (bool, error) {
-		time.Sleep(200 * time.Millisecond)
-		l := x.cluster.leader(ctx)
-		if l == nil {
-			return false, nil
+	for applied := uint64(0); applied < until; {
+		goal := min(applied+snapshotEntries, until)
+		err := x.waitUntil(ctx, fmt.Sprintf("the log has %d entries", goal), func() bool {
+			time.Sleep(200 * time.Millisecond)
+			leader := x.cluster.leader(ctx)
+			if leader == nil {
+				return false
+			}
+			if info, err := x.cluster.info(ctx, leader, false); err == nil {
+				applied = info.Applied
+			}
+			return applied >= goal
+		})
+		if err != nil {
+			return err
 		}
-		i, err := x.cluster.info(ctx, l, false)
-		return err == nil && i.Applied >= until, nil
-	})
+	}
+	return nil
 }

@@ -187,7 +187,7 @@ func (j *fileJob) awaitResults(ctx context.Context, goal uint64) error {
 	for done := uint64(0); done < goal; {
 		job, err := j.await(ctx, "the job has more results", func(job *tasks.Job) bool { return job.Done > done })
 		if err != nil {
-			return err
+			return fmt.Errorf("%w; it needs %d: %+v", err, goal, job)
 		}
 		done = job.Done
 	}

@@ -98,10 +98,10 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 	x := &run{scenario: s, options: o, dir: dir, report: &Report{Scenario: s.Name, Seed: o.Seed, Nodes: o.Nodes, LogStore: o.LogStore, Engine: o.Engine, Outages: map[string][]time.Duration{}, Gaps: map[string][]time.Duration{}}}
 	x.logf("seed %d, %d nodes, log store %s, engine %s, in %s", o.Seed, o.Nodes, o.LogStore, cmp.Or(o.Engine, "default"), dir)
 	if err := x.setUp(ctx); err != nil {
-		return x.report, errors.Join(err, x.tearDown())
+		return x.report, errors.Join(err, x.tearDown(err))
 	}
 	err = x.testCluster(ctx)
-	if e := x.tearDown(); err == nil {
+	if e := x.tearDown(err); err == nil {
 		err = e
 	}
 	if err != nil {
@@ -316,9 +316,9 @@ func (x *run) reportUnhealthy(ctx context.Context, when string, err error) error
 	return err
 }
 
-// tearDown stops all processes. It deletes the run's folder, unless the run failed or found a
+// tearDown stops all processes. It deletes the run's folder, unless the run has ended with a failure or found a
 // violation, or o.Keep is set.
-func (x *run) tearDown() error {
+func (x *run) tearDown(failure error) error {
 	for _, cl := range x.load.clientsOrNone() {
 		_ = cl.Close()
 	}
@@ -334,7 +334,8 @@ func (x *run) tearDown() error {
 	if x.history != nil {
 		err = errors.Join(err, x.history.close())
 	}
-	if err == nil && len(x.report.Violations) == 0 && !x.options.Keep && len(x.report.Checks) > 0 {
+	passed := failure == nil && err == nil && len(x.report.Violations) == 0 && len(x.report.Checks) > 0
+	if passed && !x.options.Keep {
 		return os.RemoveAll(x.dir)
 	}
 	x.report.Folder = x.dir
