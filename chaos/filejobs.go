@@ -62,6 +62,9 @@ func Invert(path string) (string, error) {
 		if _, err := os.Stat(fmt.Sprint("gates/JOB.", n/PHASE)); err == nil {
 			break
 		}
+		if _, err := os.Stat("gates/JOB.all"); err == nil {
+			break
+		}
 		time.Sleep(20 * time.Millisecond)
 	}
 	line := fmt.Sprintln(n, rand.Uint64())
@@ -86,7 +89,7 @@ echo begun >$1.out
 gate=gates/JOB.$(($1 / PHASE))
 if [ ! -e $gate ]; then
 	$(command -v setsid) sleep 3600 >/dev/null 2>&1 &
-	until [ -e $gate ]; do sleep 0.1; done
+	until [ -e $gate ] || [ -e gates/JOB.all ]; do sleep 0.1; done
 fi
 read id </proc/sys/kernel/random/uuid || id=$$.$FARM_ATTEMPT
 echo $1 $id >>$1.out

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -142,7 +143,7 @@ func (j *fileJob) strikeAll(ctx context.Context, r *rand.Rand) (killed []string,
 			return killed, err
 		}
 		goal := uint64(max(phase*j.phaseInputs()+r.IntN(j.phaseInputs()/2), 1))
-		if err := j.awaitResults(ctx, goal); err != nil {
+		if err := j.awaitPhase(ctx, goal); err != nil {
 			return killed, err
 		}
 		if err := s.kill(j, ctx, r); err != nil {
@@ -180,6 +181,31 @@ func (j *fileJob) clientError() error {
 	err := fmt.Errorf("the client of job %s has ended with %v: %s", j.id, j.client.cmd.ProcessState, stderr[max(len(stderr)-2000, 0):])
 	j.x.violate(promiseLive, "%v", err)
 	return err
+}
+
+// awaitPhase is awaitResults while some gates are closed. A change of the leader can reorder the inputs that are on their way, so
+// inputs of later phases can fill all slots. If the job stands still, they may pass until it has reached the goal.
+func (j *fileJob) awaitPhase(ctx context.Context, goal uint64) error {
+	allGates := filepath.Join(j.x.cluster.gatesPath(), j.id+".all")
+	for done := uint64(0); done < goal; {
+		since := time.Now()
+		job, err := j.await(ctx, "the job has more results", func(job *tasks.Job) bool {
+			return job.Done > done || time.Since(since) > healthLimit/2
+		})
+		if err != nil {
+			return err
+		}
+		if job.Done == done {
+			j.x.logf("job %s stands still after %d results: opening all gates", j.id, done)
+			if err := os.WriteFile(allGates, nil, 0o644); err != nil {
+				return err
+			}
+			err := j.awaitResults(ctx, goal)
+			return errors.Join(err, os.Remove(allGates))
+		}
+		done = job.Done
+	}
+	return nil
 }
 
 // awaitResults waits for a number of results, as long as new ones arrive.
