@@ -2634,8 +2634,11 @@ type Submit struct {
 	FailAfterLosses int32 `protobuf:"varint,630,opt,name=fail_after_losses,json=failAfterLosses,proto3" json:"fail_after_losses,omitempty"`
 	// For a program or command with one input of a map: take the result of a kept successful task of the same token
 	// with the same work, if there is one. The farm then needs no input files. From feature level 4.
-	Reuse         bool   `protobuf:"varint,940,opt,name=reuse,proto3" json:"reuse,omitempty"`
-	ReuseJob      string `protobuf:"bytes,1180,opt,name=reuse_job,json=reuseJob,proto3" json:"reuse_job,omitempty"` // with reuse, unless it is empty: only the tasks of this job count. From feature level 5
+	Reuse    bool   `protobuf:"varint,940,opt,name=reuse,proto3" json:"reuse,omitempty"`
+	ReuseJob string `protobuf:"bytes,1180,opt,name=reuse_job,json=reuseJob,proto3" json:"reuse_job,omitempty"` // with reuse, unless it is empty: only the tasks of this job count. From feature level 5
+	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error CONFLICT. Unanswered
+	// calls can overtake each other, and this keeps their order. Nodes ignore this field below feature level 8.
+	Follows       string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2904,6 +2907,13 @@ func (x *Submit) GetReuse() bool {
 func (x *Submit) GetReuseJob() string {
 	if x != nil {
 		return x.ReuseJob
+	}
+	return ""
+}
+
+func (x *Submit) GetFollows() string {
+	if x != nil {
+		return x.Follows
 	}
 	return ""
 }
@@ -18477,7 +18487,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xf9\a\n" +
+	" \x01(\tR\rchangedCommon\"\x93\b\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18516,7 +18526,8 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12+\n" +
 	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x12\x15\n" +
 	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x12\x1c\n" +
-	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x1a<\n" +
+	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
+	"\afollows\x18j \x01(\tR\afollows\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +

@@ -105,7 +105,8 @@ const (
 	cmdRetrySelected    = 175 // Retry with Selected
 	cmdDetach           = 176
 	cmdDeployService    = 179 // Deploy with the fields of the level services
-	cmdNewest           = cmdTies
+	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
+	cmdNewest           = cmdFollowing
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -122,6 +123,8 @@ type Submit struct {
 	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
 	// count its inputs. Either all tasks of a job have it or none.
 	Inputs uint64
+	// Follows is the ID of a task that must exist before this one, see task_following.go. It needs feature level 8, unless it is empty.
+	Follows string
 
 	tie *tie // not encoded, see tiedSubmits
 }
@@ -344,6 +347,9 @@ func (c *FoundCluster) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Submit) AppendTo(b []byte) []byte {
+	if c.Follows != "" {
+		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
+	}
 	b = appendCount(b, c.Inputs)
 	with := !c.Options.None()
 	if with {
@@ -647,6 +653,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
+	case cmdFollowing:
+		return decodeFollowing(r)
 	case cmdParts:
 		return decodeParts(r)
 	case cmdResized:

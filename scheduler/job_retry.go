@@ -80,7 +80,7 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
-	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned {
+	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)

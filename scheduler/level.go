@@ -275,6 +275,8 @@ const (
 	// finalAnswers is the level from which tokens can have the role call, and from which a call records how its caller hears of
 	// a failure. See access_caller.go and task_answer.go.
 	finalAnswers = 8
+	// followingTasks is the level from which a submission can name the task that it follows. See task_following.go.
+	followingTasks = 8
 	// committedEffects is the level from which code that can act outside farm is not assigned in advance. See worker_ahead.go.
 	committedEffects = 8
 	// ownBacklogs is the level from which a full account of memory stops only the work that adds to a backlog. See memory_backlog.go.

@@ -12,6 +12,9 @@ func (s *State) submit(c *Submit, by string) Result {
 		return Result{Code: Duplicate, Order: t.Order}
 	}
 	s.makeWayFor(c)
+	if s.comesTooEarly(c) {
+		return refuse(Conflict, "the task must follow another one, which does not exist")
+	}
 	if c.Job != "" {
 		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {
 			return r

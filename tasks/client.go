@@ -211,6 +211,9 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 // of them. It stores an ID in each task of list that has none. So after an error, call it again
 // with the same slice: tasks that the farm has already accepted are not created twice. If there is
 // an error, the handles of tasks that were not accepted are nil.
+//
+// Tasks with the same Namespace join its line in the order of list, also if the leader changes meanwhile. So if the farm has
+// no room for one of them, it does not get the later ones. Other tasks can arrive in any order.
 func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, error) {
 	calls := make([]*api.Call, len(list))
 	for i := range list {
@@ -259,6 +262,9 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 // RunAsync is like Run, but does not wait. It is for programs with thousands of tasks in flight. It
 // calls done once with the result, unless RunAsync itself returns an error. done must not block,
 // because the goroutine that receives all replies calls it.
+//
+// Tasks that are in flight together can reach the farm in any order, as if goroutines had called Run. If their order
+// matters, use [Client.SubmitMany].
 func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) error {
 	msg, err := t.request(true)
 	if err != nil {

@@ -146,7 +146,8 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in
-// flight; see Client.RunAsync. The value must fit into one request (MaxCall).
+// flight; see Client.RunAsync. Such calls can take effect in any order, so wait for done before you set the same variable
+// again. The value must fit into one request (MaxCall).
 func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.RawMessage, done func(error)) error {
 	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value}}}
 	return n.async(ctx, msg, true, func(r *api.Reply, err error) {

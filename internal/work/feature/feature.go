@@ -70,6 +70,7 @@ const (
 	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 	StepMessages // the farm knows the messages that a task has caused
 	StepUndo     // a restore can state the version that it replaces
+	Following    // a submission can name the task that it follows
 
 	count
 )
@@ -142,6 +143,7 @@ var table = [count]struct {
 	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
+	Following:    {level: 8},
 }
 
 // Level returns the first feature level that has the feature.

@@ -3,6 +3,7 @@ package service
 import (
 	"farm/api"
 	"farm/internal/base/net/traceparent"
+	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -39,6 +40,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	}
 	if s.Detached {
 		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
+	}
+	if s.Follows != "" && feature.Following.In(n.store.Level()) {
+		cmd.Follows = s.Follows
 	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)

@@ -65,10 +65,18 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 	}
 }
 
-// DoAll starts many short calls at once and waits for all answers. It calls each for every
-// successful answer, one at a time, on any goroutine. The error is a *CallError for the first
-// failed call.
+// DoAll makes many short calls and waits for all answers. Submissions to the same namespace keep their order. It calls
+// each for every successful answer, one at a time, on any goroutine. The error is a *CallError for the first failed call.
 func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
+	if countIndependent(calls) < len(calls) {
+		return c.doInOrder(ctx, calls, each)
+	}
+	return firstError(c.doAtOnce(ctx, calls, each), len(calls))
+}
+
+// doAtOnce is DoAll for calls that can take effect in any order. It returns the error or nil for each call, up to the
+// first one that it cannot start.
+func (c *Conn) doAtOnce(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) []error {
 	var mu sync.Mutex
 	var left sync.WaitGroup
 	failed := make([]error, len(calls))
@@ -104,9 +112,14 @@ func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 		}
 		<-ended
 	}
+	return failed[:min(len(started)+1, len(calls))]
+}
+
+// firstError returns a *CallError for the first error of so many calls, or nil.
+func firstError(failed []error, calls int) error {
 	for i, err := range failed {
 		if err != nil {
-			return &CallError{Index: i, Calls: len(calls), Err: err}
+			return &CallError{Index: i, Calls: calls, Err: err}
 		}
 	}
 	return nil
