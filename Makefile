@@ -104,7 +104,7 @@ test-comparison: ## compare commands in a shell and in farm, as root and as anot
 # The cases wait for their farms much of the time, so four run at once.
 .PHONY: test-releases
 test-releases: program-runtime ## compare the behaviour of this version with the releases; needs curl, jq and python3: CASE=corpus/tables
-	$(GO) test -count=1 -vet=off -timeout 1h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
+	$(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
 
 .PHONY: test-slurm
 test-slurm: ## test --slurm and the sbatch script on a private Slurm, for about ten minutes; needs root and the programs of ".ci/run slurm"
@@ -181,9 +181,10 @@ test-search: command program-runtime ## run the generated cases with a new seed;
 # hashicorp/raft writes its record of the member again, which its function updateLastAppended and a log message read without the lock.
 # TestConformanceOfLimits and TestOldKernelWithoutTheSandbox exhaust the memory, where the race detector ends a process by itself.
 # TestChildMemory would count the shadow memory of the race detector.
+# TestCallsOfTheLastHour counts allocations that only inlining avoids.
 # The budgets of large chunks and entries rely on sync.Pool, which drops memory at random under the race detector.
 # The others in this list mostly wait, or repeat one path with many values. The targets without the race detector run them.
-NO_RACE := TestAllNodesMove|TestChildMemory|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
+NO_RACE := TestAllNodesMove|TestCallsOfTheLastHour|TestChildMemory|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)

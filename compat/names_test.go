@@ -38,6 +38,7 @@ var needed = map[string][]string{
 	"the nodes check the role call, and tell the answers to callers from other failures": {
 		"scheduler.Detach", "scheduler.RoleCall", "scheduler.MayCall", "scheduler.Retry.Selected", "scheduler.State.SetDetached", "scheduler.TaskRecord.Heard",
 	},
+	"a node builds the submissions of a list outside the scheduler": {"scheduler.Submit.Follows"},
 	"a node converts and checks the deployments of a service outside the scheduler": {
 		"scheduler.Deploy.Others", "scheduler.Deploy.Widens", "scheduler.State.ServiceOf",
 		"scheduler.Deployment.Commit", "scheduler.Deployment.Slots", "scheduler.Deployment.Together", "scheduler.Deployment.Type",

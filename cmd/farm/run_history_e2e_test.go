@@ -277,7 +277,7 @@ func (h *history) resume() {
 	h.steps = append(h.steps, "continue")
 	r := h.farm(h.last...)
 	refused := r.code == exitRefused || (!h.here && strings.Contains(r.err, "has changed since"))
-	namesOutput := strings.Contains(r.err, `does not restore the output "out`)
+	namesOutput := strings.Contains(strings.ReplaceAll(r.err, "in/../", ""), `does not restore the output "out`)
 	if !h.changed || (!refused && !namesOutput) {
 		h.compare(r)
 	}

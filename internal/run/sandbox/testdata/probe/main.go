@@ -22,8 +22,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lifetime ends a process that a faulty sandbox has left.
-const lifetime = time.Minute
+// lifetime ends a process that a faulty sandbox has left. The victim of a test must outlast that test on a busy machine.
+const lifetime = 10 * time.Minute
 
 func init() { runtime.LockOSThread() }
 
