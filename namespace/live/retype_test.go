@@ -2,6 +2,7 @@ package live
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	ns "farm/namespace"
@@ -32,6 +33,14 @@ func typeChanges(t *testing.T, engine string) {
 			"type T struct{ A int }\nvar x any = []any{T{1}, 2}",
 			"type T struct{ A, B int }",
 			"x.([]any)[0].(T)"}, `{"A":1,"B":0}`},
+		{"a value in an interface, with a field whose old type the variable has too", []string{
+			"type T struct{ A int }\nx := map[int]any{1: T{7}}",
+			"type T struct{ A float64 }"},
+			`1:6: type T is changed but x still holds a value that does not fit: field A was int and is float64: remove it, or define it again in this cell`},
+		{"a value in an interface, with fields whose memory stays the same", []string{
+			"type In struct{ A int }\ntype T struct{ A int; In *In }\nx := map[*In]any{nil: T{7, &In{8}}}",
+			"type In struct{ B, A int }\ntype T struct{ A int64; In *In }",
+			"x[nil].(T)"}, `{"A":7,"In":{"B":0,"A":8}}`},
 		{"keys of a map", []string{
 			"type K struct{ A int }\nm := map[K]int{{1}: 10, {2}: 20}",
 			"type K struct{ A, B int }",
@@ -72,7 +81,7 @@ func typeChanges(t *testing.T, engine string) {
 			"s.Trade"}, `3`},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			if engine == ns.EngineYaegi && x.name == "a value in an interface" {
+			if engine == ns.EngineYaegi && strings.HasPrefix(x.name, "a value in an interface") {
 				t.Skip("the interpreter does not know the names of types without methods there")
 			}
 			warm, items := newOn(t, engine, LoadOptions{}), ns.Items{}

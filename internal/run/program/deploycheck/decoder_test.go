@@ -48,3 +48,28 @@ func TestWiderFieldOfATypeInAnInterface(t *testing.T) {
 		t.Errorf("the shape is %#v, want %#v", got.Shape, want)
 	}
 }
+
+// The variable's own type mentions the old types of the fields, so its unit describes them before the type in the interface.
+func TestWiderFieldWhoseOldTypeTheVariableMentions(t *testing.T) {
+	type layer struct {
+		Depth  int
+		Colors []int32
+		Shape  any
+	}
+	type drawing struct{ Top layer }
+	old := func() any {
+		type star struct {
+			Radius int
+			Rays   []int32
+		}
+		return star{7, []int32{3, 4}}
+	}()
+	type star struct {
+		Radius float64
+		Rays   []int64
+	}
+	want := star{7, []int64{3, 4}}
+	if got := convert[drawing](t, drawing{layer{Shape: old}}, old, want); !reflect.DeepEqual(got.Top.Shape, want) {
+		t.Errorf("the shape is %#v, want %#v", got.Top.Shape, want)
+	}
+}

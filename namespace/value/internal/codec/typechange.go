@@ -1,6 +1,9 @@
 package codec
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // A namespace can change a type while variables hold values of it. Their bytes describe the
 // previous type. If the type has only gained fields, the description becomes a plan that decodes
@@ -59,6 +62,9 @@ func (d *decoder) oldRootPlans(now []*Plan) []*Plan {
 // It returns nil if the two types have nothing in common.
 func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	if i < len(e.known) {
+		if !fillsMemoryOf(e.known[i], now, map[[2]*Plan]bool{}) {
+			return nil
+		}
 		return e.known[i]
 	}
 	i -= len(e.known)
@@ -106,6 +112,42 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 		p.ID = UnnamedID(p)
 	}
 	return p
+}
+
+// fillsMemoryOf reports whether a plan decodes each of its values into an equal value of the current type. A type of the roots
+// keeps its plan inside a type in an interface, where the field can meanwhile have got any other type.
+func fillsMemoryOf(old, now *Plan, seen map[[2]*Plan]bool) bool {
+	pair := [2]*Plan{old, now}
+	if old == now || seen[pair] || old.Kind == Refused { // no value of a refused type was stored
+		return true
+	}
+	seen[pair] = true
+	isComposite := slices.Contains([]Kind{Array, Slice, Pointer, Map, Struct}, old.Kind)
+	isPlain := (isComposite || old.Kind <= String) && old.Encoding == nil && now.Encoding == nil
+	switch {
+	case old.ID == now.ID && (old.Name != "" || !isComposite):
+		return true
+	case !isPlain, sizedKind(old.Kind) != sizedKind(now.Kind), old.Size != now.Size, old.Len != now.Len:
+		return false
+	}
+	for _, f := range old.Fields {
+		i := slices.IndexFunc(now.Fields, func(g Field) bool { return g.Name == f.Name && g.Offset == f.Offset })
+		if i < 0 || !fillsMemoryOf(f.Plan, now.Fields[i].Plan, seen) {
+			return false
+		}
+	}
+	return fillsMemoryOf(old.Key, now.Key, seen) && fillsMemoryOf(old.Elem, now.Elem, seen)
+}
+
+// sizedKind returns Int64 for Int, and Uint64 for Uint.
+func sizedKind(k Kind) Kind {
+	switch k {
+	case Int:
+		return Int64
+	case Uint:
+		return Uint64
+	}
+	return k
 }
 
 // matchFields finds the fields of the described struct in the current struct.
