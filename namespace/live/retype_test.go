@@ -41,6 +41,22 @@ func typeChanges(t *testing.T, engine string) {
 			"type In struct{ A int }\ntype T struct{ A int; In *In }\nx := map[*In]any{nil: T{7, &In{8}}}",
 			"type In struct{ B, A int }\ntype T struct{ A int64; In *In }",
 			"x[nil].(T)"}, `{"A":7,"In":{"B":0,"A":8}}`},
+		{"a value in an interface, with a struct without a name whose fields change places", []string{
+			"type T struct{ P []struct{ X, Y int } }\nvar x any = T{[]struct{ X, Y int }{{1, 2}}}",
+			"type T struct{ P []struct{ Y, X int } }"},
+			`1:1: type struct{X int; Y int} is changed but x still holds a value that does not fit: a struct without a name has other fields: remove it, or define it again in this cell`},
+		{"a value in an interface, with a struct without a name that stays", []string{
+			"type T struct{ P map[int]*struct{ X int `json:\"x\"`; Up *T } }\nvar x any = T{map[int]*struct{ X int `json:\"x\"`; Up *T }{1: {X: 2}}}",
+			"type T struct{ N int; P map[int]*struct{ X int `json:\"x\"`; Up *T } }",
+			"x.(T).P[1].X"}, `2`},
+		{"one of two equal structs without a name", []string{
+			"type T struct{ A, B map[int]struct{ X int } }\nx := T{B: map[int]struct{ X int }{1: {2}}}",
+			"type T struct{ A map[int]struct{ X int }; B map[int]struct{ S string; X int } }"},
+			`1:1: type map[int]struct{X int} is changed but x still holds a value that does not fit: a struct without a name has other fields: remove it, or define it again in this cell`},
+		{"both of two equal structs without a name", []string{
+			"type T struct{ A, B map[int]struct{ X int } }\nx := T{B: map[int]struct{ X int }{1: {2}}}",
+			"type T struct{ A, B map[int]struct{ S string; X int } }",
+			"x.B[1].X"}, `2`},
 		{"keys of a map", []string{
 			"type K struct{ A int }\nm := map[K]int{{1}: 10, {2}: 20}",
 			"type K struct{ A, B int }",

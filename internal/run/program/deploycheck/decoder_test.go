@@ -73,3 +73,22 @@ func TestWiderFieldWhoseOldTypeTheVariableMentions(t *testing.T) {
 		t.Errorf("the shape is %#v, want %#v", got.Top.Shape, want)
 	}
 }
+
+func TestChangedStructsWithoutNamesInAnInterface(t *testing.T) {
+	type drawing struct{ Shape any }
+	old := func() any {
+		type path struct {
+			Points []struct{ X, Y int }
+			Marks  map[string]struct{ At int }
+		}
+		return path{[]struct{ X, Y int }{{X: 1, Y: 2}}, map[string]struct{ At int }{"end": {At: 3}}}
+	}()
+	type path struct {
+		Points []struct{ Y, X int }
+		Marks  map[string]struct{ Size, At int }
+	}
+	want := path{[]struct{ Y, X int }{{X: 1, Y: 2}}, map[string]struct{ Size, At int }{"end": {At: 3}}}
+	if got := convert[drawing](t, drawing{old}, old, want); !reflect.DeepEqual(got.Shape, want) {
+		t.Errorf("the shape is %#v, want %#v", got.Shape, want)
+	}
+}

@@ -96,6 +96,7 @@ type decoder struct {
 	static   *TypeTable // of the roots
 	extended bool       // their types include extendedTypes
 	retyped  bool       // the data describes some type or message in an earlier form
+	layouts  layouts    // for mayRefer
 
 	// atEnd has the changes that need the content of all objects. They get the decoder as an argument, because a closure over
 	// it would move each short-lived decoder to the heap.
@@ -440,7 +441,7 @@ func (d *decoder) composite(pl *Plan, p unsafe.Pointer, depth int) {
 		case TagNil:
 		case TagWhole:
 			o := d.objectRef()
-			if o.Form != FormMap || !sameType(o.Plan, pl) {
+			if o.Form != FormMap || !d.mayRefer(o.Plan, pl) {
 				d.Fail("a map reference to an object of another type")
 			}
 			*(*unsafe.Pointer)(p) = o.Addr
@@ -502,10 +503,10 @@ func (d *decoder) interior(target *Plan, n int) unsafe.Pointer {
 				d.Fail("element %d of %d", i, count)
 			}
 			p = unsafe.Add(p, uintptr(i)*cur.Size)
-			if left == 0 && n > 0 && sameType(cur, target) && n <= count-i {
+			if left == 0 && n > 0 && d.mayRefer(cur, target) && n <= count-i {
 				return p
 			}
-			if left == 0 && n == 0 && target.Kind == Array && sameType(cur, target.Elem) && target.Len <= count-i {
+			if left == 0 && n == 0 && target.Kind == Array && d.mayRefer(cur, target.Elem) && target.Len <= count-i {
 				return p
 			}
 			count = 0
@@ -531,7 +532,7 @@ func (d *decoder) interior(target *Plan, n int) unsafe.Pointer {
 			d.Fail("a reference into a %s", ShortID(cur))
 		}
 	}
-	if n > 0 || !sameType(cur, target) {
+	if n > 0 || !d.mayRefer(cur, target) {
 		d.Fail("a reference to a %s that leads to a %s", ShortID(target), ShortID(cur))
 	}
 	return p
@@ -543,7 +544,7 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 		return nil
 	case TagWhole:
 		o := d.objectRef()
-		if o.Form != FormSingle || !sameType(o.Plan, pl.Elem) {
+		if o.Form != FormSingle || !d.mayRefer(o.Plan, pl.Elem) {
 			d.Fail("a pointer to a %s that leads to a %s", ShortID(pl.Elem), ShortID(o.Plan))
 		}
 		return o.Addr
@@ -578,7 +579,7 @@ func (d *decoder) slice(pl *Plan, p unsafe.Pointer) {
 		h.data = reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), 0, 0).UnsafePointer()
 	case tag == TagWhole && h.cap > 0:
 		o := d.objectRef()
-		if o.Form != FormArray || !sameType(o.Plan, pl.Elem) || h.cap > o.Count {
+		if o.Form != FormArray || !d.mayRefer(o.Plan, pl.Elem) || h.cap > o.Count {
 			d.Fail("a slice of %d %s in a %s", h.cap, ShortID(pl.Elem), ShortID(o.Plan))
 		}
 		h.data = o.Addr

@@ -1,9 +1,6 @@
 package codec
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // A namespace can change a type while variables hold values of it. Their bytes describe the
 // previous type. If the type has only gained fields, the description becomes a plan that decodes
@@ -62,7 +59,7 @@ func (d *decoder) oldRootPlans(now []*Plan) []*Plan {
 // It returns nil if the two types have nothing in common.
 func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	if i < len(e.known) {
-		if !fillsMemoryOf(e.known[i], now, map[[2]*Plan]bool{}) {
+		if !(layouts{}).agree(e.known[i], now) {
 			return nil
 		}
 		return e.known[i]
@@ -114,40 +111,13 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	return p
 }
 
-// fillsMemoryOf reports whether a plan decodes each of its values into an equal value of the current type. A type of the roots
-// keeps its plan inside a type in an interface, where the field can meanwhile have got any other type.
-func fillsMemoryOf(old, now *Plan, seen map[[2]*Plan]bool) bool {
-	pair := [2]*Plan{old, now}
-	if old == now || seen[pair] || old.Kind == Refused { // no value of a refused type was stored
-		return true
+// fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides the size.
+func (e *oldTypePlanner) fieldPlan(i int, now *Plan) *Plan {
+	areStructs := i < len(e.known) && e.known[i].Kind == Struct && now.Kind == Struct
+	if areStructs && now.Name == "" && (layouts{}).fieldsAgree(e.known[i], now) {
+		return e.known[i]
 	}
-	seen[pair] = true
-	isComposite := slices.Contains([]Kind{Array, Slice, Pointer, Map, Struct}, old.Kind)
-	isPlain := (isComposite || old.Kind <= String) && old.Encoding == nil && now.Encoding == nil
-	switch {
-	case old.ID == now.ID && (old.Name != "" || !isComposite):
-		return true
-	case !isPlain, sizedKind(old.Kind) != sizedKind(now.Kind), old.Size != now.Size, old.Len != now.Len:
-		return false
-	}
-	for _, f := range old.Fields {
-		i := slices.IndexFunc(now.Fields, func(g Field) bool { return g.Name == f.Name && g.Offset == f.Offset })
-		if i < 0 || !fillsMemoryOf(f.Plan, now.Fields[i].Plan, seen) {
-			return false
-		}
-	}
-	return fillsMemoryOf(old.Key, now.Key, seen) && fillsMemoryOf(old.Elem, now.Elem, seen)
-}
-
-// sizedKind returns Int64 for Int, and Uint64 for Uint.
-func sizedKind(k Kind) Kind {
-	switch k {
-	case Int:
-		return Int64
-	case Uint:
-		return Uint64
-	}
-	return k
+	return e.plan(i, now)
 }
 
 // matchFields finds the fields of the described struct in the current struct.
@@ -164,7 +134,7 @@ func (e *oldTypePlanner) matchFields(p *Plan, d *TypeDesc, now *Plan) {
 			panic(&ChangedError{DeclaredName(now.ID), "field " + f.Name + " is gone"})
 		}
 		taken[at] = true
-		pl := e.plan(f.Type, now.Fields[at].Plan)
+		pl := e.fieldPlan(f.Type, now.Fields[at].Plan)
 		if pl == nil {
 			w := typeWriter{known: e.known, descs: e.descs}
 			w.write(f.Type)
