@@ -2636,7 +2636,7 @@ type Submit struct {
 	// with the same work, if there is one. The farm then needs no input files. From feature level 4.
 	Reuse    bool   `protobuf:"varint,940,opt,name=reuse,proto3" json:"reuse,omitempty"`
 	ReuseJob string `protobuf:"bytes,1180,opt,name=reuse_job,json=reuseJob,proto3" json:"reuse_job,omitempty"` // with reuse, unless it is empty: only the tasks of this job count. From feature level 5
-	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error CONFLICT. Unanswered
+	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error NOT_FOUND. Unanswered
 	// calls can overtake each other, and this keeps their order. Nodes ignore this field below feature level 8.
 	Follows       string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -13,7 +13,7 @@ func (s *State) submit(c *Submit, by string) Result {
 	}
 	s.makeWayFor(c)
 	if s.comesTooEarly(c) {
-		return refuse(Conflict, "the task must follow another one, which does not exist")
+		return refuse(NotFound, "the task must follow another one, which does not exist")
 	}
 	if c.Job != "" {
 		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {

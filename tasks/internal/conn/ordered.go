@@ -99,9 +99,8 @@ func (s *sequence) chain(round []int) []*api.Call {
 func (s *sequence) settle(round []int, sent []*api.Call, errs []error) (again []int) {
 	for k, err := range errs {
 		task := sent[k].GetSubmit()
-		mayBeEarly := task.Follows != "" && errors.Is(err, ErrConflict)
-		mayPrecedeDependency := k > 0 && len(task.After) > 0 && errors.Is(err, ErrNotFound)
-		if mayBeEarly || mayPrecedeDependency {
+		needsOthers := task.Follows != "" || len(task.After) > 0
+		if k > 0 && needsOthers && errors.Is(err, ErrNotFound) {
 			again = append(again, round[k])
 			continue
 		}

@@ -21,7 +21,7 @@ func TestLackOfRoomStopsOnlyItsNamespace(t *testing.T) {
 				case task == nil:
 					return fake.Failure(api.Code_NOT_FOUND, "no such task")
 				case level == 8 && !exists[task.Follows]:
-					return fake.Failure(api.Code_CONFLICT, "too early")
+					return fake.Failure(api.Code_NOT_FOUND, "too early")
 				case task.Id == "a2":
 					return &api.Reply{Error: &api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM}}
 				}
