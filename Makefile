@@ -266,23 +266,14 @@ bench-engines: ## compare the speed of the engines with compiled Go and CPython:
 	$(GO) test -run XXX -bench Engines -benchtime $(ROUNDS)x ./engine/bench
 
 .PHONY: bench-all
-bench-all: build ## measure all figures of docs/performance.md, in about half an hour; needs root, and the tools of bench-peers
-	bin/farm bench
-	for open in false true false true false true; do bin/farm bench --only handler,set --in-flight 256 --runs 1 --open=$$open || exit; done
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 $(PEERS)"
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-only methods,objects $(PEERS)"
-	$(GO) test ./bench -run XXX -bench 'Submit|Programs|LargeValue|Reuse|Restart|BesideTransfer' -benchtime 3x -timeout 30m
-	$(GO) test ./bench -run XXX -bench 'Shapes|Moves' -benchtime 9x -timeout 30m
-	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x
-	$(GO) test ./bench -run XXX -bench Methods -benchtime 3s
-	$(GO) test ./bench -run XXX -bench 'Customers|Objects' -benchtime 1x -v
-	$(GO) test ./bench -run XXX -bench WakeUp -benchtime 300x
-	$(GO) test ./bench -run XXX -bench 'Stragglers|UnevenInputs' -benchtime 1x
-	bin/farm bench --only workers --runs 1
-	$(GO) test ./dashboard -run XXX -bench 'Pages|Throughput' -benchtime 9x -timeout 30m -finished 1000000 -waiting 100000
-	$(GO) test ./backup -run XXX -bench . -benchtime 3x -backup.mib 128
-	$(MAKE) bench-engines ROUNDS=3
-	$(GO) test ./namespace/live -run XXX -bench 'GonumProduct|Warm|Private|Switch|New|Touched'
+bench-all: build ## measure all figures of docs/performance.md, in about 40 minutes; needs root, and the tools of bench-peers
+	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
+	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
+	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,objects,tasks,map,commands,small,files $(PEERS)"
+	$(GO) test ./bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
+	$(GO) test ./bench -run XXX -count 3 -bench Submit -benchtime 9x
+	$(GO) test ./bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v
+	$(GO) test ./engine/bench -run XXX -count 3 -bench Engines -benchtime 1x
 
 .PHONY: chaos
 chaos: build ## break real nodes for 20 minutes and check the promises: CHAOS="--scenario pauses --minutes 40"
