@@ -19,7 +19,8 @@ func (l layouts) agree(old, now *Plan) bool {
 	}
 	l[pair] = true
 	isComposite := slices.Contains([]Kind{Array, Slice, Pointer, Map, Struct}, old.Kind)
-	isPlain := (isComposite || old.Kind <= String) && old.Encoding == nil && now.Encoding == nil
+	hasEncoding := old.Encoding != nil || now.Encoding != nil
+	isPlain := (isComposite || old.Kind <= String) && !hasEncoding
 	switch {
 	case old.ID == now.ID && (old.Name != "" || !isComposite):
 		return true
