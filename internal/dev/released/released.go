@@ -35,9 +35,10 @@ var (
 	Level5 = Release{Version: "0556f48", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
 	Level6 = Release{Version: "b9ecfdb", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
 	Level7 = Release{Version: "95a6677", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
+	Level8 = Release{Version: "5f92a18", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
 
 	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7}
+	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8}
 	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
 	// them instead, because Last can have the level of this version.
 	Last = All[len(All)-1]
