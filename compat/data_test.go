@@ -20,7 +20,7 @@ import (
 // args are the arguments of a farm command.
 type args []string
 
-// releasedData lists the content of the data folders of release bd744d1. Each entry has a
+// releasedData lists the content of the data folders of release 0.1. Each entry has a
 // farm command and its expected output. The commands run in this order. JOB stands for the
 // ID of the only job.
 var releasedData = []struct {
@@ -58,9 +58,9 @@ var releasedData = []struct {
 	{"schedule", args{"cron", "ls", "-o", "{{.name}}"}, `nightly`},
 }
 
-// The current farm opens the data folders of release bd744d1 and continues their tasks.
+// The current farm opens the data folders of release 0.1 and continues their tasks.
 func TestReleasedData(t *testing.T) {
-	archives, err := filepath.Glob("testdata/stored/bd744d1-*.tar.gz")
+	archives, err := filepath.Glob("testdata/stored/0.1-*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are no archives in testdata: %v", err)
 	}

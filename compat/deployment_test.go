@@ -30,7 +30,7 @@ func (m *Meter) Tick() {
 func (m *Meter) Read() int { return m.Fee }
 `
 
-// A farm with a node of the sixth release refuses deployments. After the upgrade, the timer that a program of that release
+// A farm with a node of release 0.6 refuses deployments. After the upgrade, the timer that a program of that release
 // has started runs the deployed code, and the client of that release cannot bring its program.
 func TestDeploymentWaitsForTheUpgrade(t *testing.T) {
 	needConfinement(t)

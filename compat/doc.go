@@ -5,30 +5,33 @@
 //
 // The folder testdata has these programs of the releases:
 //
-//	shop/     a program that uses farm/tasks and farm/tasks/taskstest of bd744d1
-//	ledger/   a program that uses the additions of 6eb0433
-//	mill/     a program that uses the additions of 0959399
-//	probe/    a program for workers that uses package "farm" of 0959399
-//	press/    a program that uses the additions of c3fa948
-//	dairy/    a program that uses the additions of 0556f48
-//	orchard/  a module with a program that uses the additions of b9ecfdb, and with its test
-//	apiary/   a module with a program that uses the additions of 95a6677, and with its test
+//	shop/     a program that uses farm/tasks and farm/tasks/taskstest of 0.1
+//	ledger/   a program that uses the additions of 0.2
+//	mill/     a program that uses the additions of 0.3
+//	probe/    a program for workers that uses package "farm" of 0.3
+//	press/    a program that uses the additions of 0.4
+//	dairy/    a program that uses the additions of 0.5
+//	orchard/  a module with a program that uses the additions of 0.6, and with its test
+//	apiary/   a module with a program that uses the additions of 0.7, and with its test
+//	harbour/  a module with a program that uses the additions of 0.8, and with its test
 //
 // Their data is in testdata/stored, which is a module of its own so that users do not download it:
 //
-//	bd744d1-*.tar.gz      the folder of an open local farm, for each log store
-//	6eb0433-*.tar.gz      the folder of a secured local farm with its tokens, for each log store
-//	6eb0433-*.backup      a plain and an encrypted backup of the farm with the log store wal
-//	0959399-wal.tar.zst   the folder of a secured local farm with commands, files and a program for amd64
-//	0959399-plain.backup  a backup of that farm
-//	c3fa948-wal.tar.gz    the folder of a secured local farm with the rules of jobs, large batches and files of failed runs
-//	c3fa948-plain.backup  a backup of that farm
-//	0556f48-wal.tar.gz    the folder of a secured local farm with chunks in files, classes of retention and second attempts
-//	0556f48-plain.backup  a backup of that farm
-//	b9ecfdb-wal.tar.gz    the folder of a secured local farm with patched and declared variables, methods and waiting handlers
-//	b9ecfdb-plain.backup  a backup of that farm
-//	95a6677-wal.tar.gz    the folder of a secured local farm with a deployment for amd64, timers and changed types
-//	95a6677-plain.backup  a backup of that farm
+//	0.1-*.tar.gz      the folder of an open local farm, for each log store
+//	0.2-*.tar.gz      the folder of a secured local farm with its tokens, for each log store
+//	0.2-*.backup      a plain and an encrypted backup of the farm with the log store wal
+//	0.3-wal.tar.zst   the folder of a secured local farm with commands, files and a program for amd64
+//	0.3-plain.backup  a backup of that farm
+//	0.4-wal.tar.gz    the folder of a secured local farm with the rules of jobs, large batches and files of failed runs
+//	0.4-plain.backup  a backup of that farm
+//	0.5-wal.tar.gz    the folder of a secured local farm with chunks in files, classes of retention and second attempts
+//	0.5-plain.backup  a backup of that farm
+//	0.6-wal.tar.gz    the folder of a secured local farm with patched and declared variables, methods and waiting handlers
+//	0.6-plain.backup  a backup of that farm
+//	0.7-wal.tar.gz    the folder of a secured local farm with a deployment for amd64, timers and changed types
+//	0.7-plain.backup  a backup of that farm
+//	0.8-wal.tar.gz    the folder of a killed, secured node with a service for amd64, replies, named timers and steps
+//	0.8-plain.backup  a backup of that farm
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.

@@ -419,7 +419,7 @@ func testParameterServer(u goUser) {
 	u.cell("w1", "got", "[1,2,0,1,2,0]")
 }
 
-// A farm with nodes of the fifth release refuses values that these nodes would change. After their upgrade, a worker of that release
+// A farm with nodes of release 0.5 refuses values that these nodes would change. After their upgrade, a worker of that release
 // computes with declared variables, and gets no large message.
 func TestGoValuesDuringAnUpgrade(t *testing.T) {
 	m := startMixed(t, released.Level5)

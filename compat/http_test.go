@@ -121,7 +121,7 @@ func (r *routes) addValue(name string, s *openapi3.Schema, inRequest bool) {
 	}
 }
 
-// releasedRequests has a request for each route of release 0959399, with the status and a part of the
+// releasedRequests has a request for each route of release 0.3, with the status and a part of the
 // answer. The requests go in this order to the farm of TestStoredWork.
 var releasedRequests = []struct {
 	method, path, body string

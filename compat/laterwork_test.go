@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -52,7 +53,7 @@ func TestWorkAcrossAnUpgrade(t *testing.T) {
 		}
 		keepsModes := r.Level >= scheduler.AccountedFiles
 		t.Run(r.Version+" program", func(t *testing.T) { continueProgram(t, farm, r, releaseBinary(t, r)) })
-		t.Run(r.Version+" worker", func(t *testing.T) { joinLater(t, farm, r.Version, releaseBinary(t, r), keepsModes) })
+		t.Run(r.Version+" worker", func(t *testing.T) { joinLater(t, farm, fmt.Sprint("level", r.Level), releaseBinary(t, r), keepsModes) })
 	}
 }
 
@@ -77,7 +78,7 @@ func (d *dev) writeFile(t *testing.T, name, text string, mode os.FileMode, age t
 
 func continueProgram(t *testing.T, farm *dev, r released.Release, binary string) {
 	run := func(binary, input, line string) (string, error) {
-		cmd := farm.command(t, strings.Fields(strings.ReplaceAll(line, "ID", r.Version))...)
+		cmd := farm.command(t, strings.Fields(strings.ReplaceAll(line, "ID", fmt.Sprint("level", r.Level)))...)
 		cmd.Path, cmd.Stdin = binary, strings.NewReader(input)
 		out, err := cmd.Output()
 		return string(out), err

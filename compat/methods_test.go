@@ -31,7 +31,7 @@ func (c *Counter) Add(n int) (sum int) {
 func Twice(n int) int { return 2 * n }
 `
 
-// A farm with a node of the fifth release refuses methods. After the upgrade, a worker of that release runs the functions
+// A farm with a node of release 0.5 refuses methods. After the upgrade, a worker of that release runs the functions
 // of the same program and cells on its fields, but gets no method.
 func TestMethodsDuringAnUpgrade(t *testing.T) {
 	needConfinement(t)

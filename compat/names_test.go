@@ -25,29 +25,7 @@ const notForUsers = "It is not meant for users."
 
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
-var needed = map[string][]string{
-	"the parts of a node are packages of their own, and read the state through these names": {
-		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
-		"scheduler.State.Timers", "scheduler.TaskRecord.IsTimerOfNamespace", "scheduler.TaskRecord.TimerRemark",
-		"scheduler.TaskRecord.Method", "scheduler.TaskRecord.RanVersion", "scheduler.TaskRecord.SentFrom",
-		"scheduler.TaskRecord.OwnSlots", "scheduler.Worker.SlotHolders",
-		"scheduler.State.UnsettledTasks", "replica/taskindex.Index.OverviewOfProblems",
-		"scheduler.Complete.Replies", "scheduler.Complete.Timers", "scheduler.TaskRecord.Ties", "scheduler.TimerChange",
-		"scheduler.State.MessagesFrom", "scheduler.State.MessagesTo", "scheduler.TaskRecord.Origin",
-	},
-	"the nodes check the role call, and tell the answers to callers from other failures": {
-		"scheduler.Detach", "scheduler.RoleCall", "scheduler.MayCall", "scheduler.Retry.Selected", "scheduler.State.SetDetached", "scheduler.TaskRecord.Heard",
-	},
-	"a node builds the submissions of a list outside the scheduler": {"scheduler.Submit.Follows"},
-	"a node converts and checks the deployments of a service outside the scheduler": {
-		"scheduler.Deploy.Others", "scheduler.Deploy.Widens", "scheduler.State.ServiceOf",
-		"scheduler.Deployment.Commit", "scheduler.Deployment.Slots", "scheduler.Deployment.Together", "scheduler.Deployment.Type",
-	},
-	"the process of a cell warns of variables that would stop an object":          {"namespace.WatchFields"},
-	"the command of the simulator chooses the kind of histories":                  {"chaos/sim.Search.Objects"},
-	"the command configures the workers that it starts for one job":               {"worker.Allowance.OneAttempt"},
-	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},
-}
+var needed = map[string][]string{}
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.
 func checkNewNames(t *testing.T, old, current map[string]*types.Package) {

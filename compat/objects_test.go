@@ -31,7 +31,7 @@ func (p *Plan) Decline() error { return errors.New("declined") }
 func (p *Plan) Close()         { farm.RemoveNamespace() }
 `
 
-// At level 7, calls, timers and removals give the seventh release and this version the same state, whichever leads. The forms
+// At level 7, calls, timers and removals give release 0.7 and this version the same state, whichever leads. The forms
 // of level 8 are refused, and work after the upgrade.
 func TestObjectsInAMixedFarm(t *testing.T) {
 	needConfinement(t)

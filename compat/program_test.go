@@ -13,7 +13,7 @@ import (
 	"farm/internal/dev/released"
 )
 
-// shopPackage is a program that uses the library of release bd744d1. It is in testdata, so that
+// shopPackage is a program that uses the library of release 0.1. It is in testdata, so that
 // tools that change the code of this module ignore it.
 const shopPackage = "farm/compat/testdata/shop"
 
@@ -64,7 +64,7 @@ func TestReleasedProgram(t *testing.T) {
 	}
 }
 
-// A program that uses the additions of release 6eb0433 prints the same text as with that release.
+// A program that uses the additions of release 0.2 prints the same text as with that release.
 func TestLedgerProgram(t *testing.T) {
 	dir := t.TempDir()
 	farm := startNode(t, dir, nil, "--data", "data", "--bootstrap-expect", "1")
@@ -76,29 +76,37 @@ func TestLedgerProgram(t *testing.T) {
 	}
 }
 
-// A program that uses the additions of release 0959399 prints the same text as with that release, whichever
+// A program that uses the additions of release 0.3 prints the same text as with that release, whichever
 // version its library and its farm have. It is a client and a worker.
 func TestMillProgram(t *testing.T) {
 	checkProgram(t, "mill", released.Level3, "--cpus", "2", "--memory", "4GiB", "--resource", "gpu=1", "--grant", "read:shelf="+t.TempDir())
 }
 
-// A program that uses the additions of release c3fa948 does the same.
+// A program that uses the additions of release 0.4 does the same.
 func TestPressProgram(t *testing.T) { checkProgram(t, "press", released.Level4) }
 
-// A program that uses the additions of release 0556f48 does the same.
+// A program that uses the additions of release 0.5 does the same.
 func TestDairyProgram(t *testing.T) { checkProgram(t, "dairy", released.Level5) }
 
-// A program that uses the additions of release b9ecfdb does the same.
+// A program that uses the additions of release 0.6 does the same.
 func TestOrchardProgram(t *testing.T) { checkProgram(t, "orchard", released.Level6) }
 
 // The test of that program passes with the current farm/tasks/taskstest.
 func TestOrchardsTests(t *testing.T) { goInModule(t, "testdata/orchard", "test", "-vet=off", ".") }
 
-// A program that uses the additions of release 95a6677 does the same.
+// A program that uses the additions of release 0.7 does the same.
 func TestApiaryProgram(t *testing.T) { checkProgram(t, "apiary", released.Level7) }
 
 // The test of that program passes with the current farm/farmtest.
 func TestApiarysTests(t *testing.T) { goInModule(t, "testdata/apiary", "test", "-vet=off", "./hive") }
+
+// A program that uses the additions of release 0.8 does the same.
+func TestHarbourProgram(t *testing.T) { checkProgram(t, "harbour", released.Level8) }
+
+// The test of that program passes with the current farm/farmtest.
+func TestHarboursTests(t *testing.T) {
+	goInModule(t, "testdata/harbour", "test", "-vet=off", "./berth")
+}
 
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".

@@ -47,7 +47,7 @@ func (s *Show) Reply(id string) (int, error) {
 }
 `
 
-// Timers and replies keep unexported fields. A worker of the sixth release runs such a timer, and refuses the calls that it lacks.
+// Timers and replies keep unexported fields. A worker of release 0.6 runs such a timer, and refuses the calls that it lacks.
 func TestExactTimersAndReplies(t *testing.T) {
 	needConfinement(t)
 	old, dir := releaseBinary(t, released.Level6), t.TempDir()

@@ -81,7 +81,7 @@ func TestValueRoads(t *testing.T) {
 	checkRoads(t, current, append([]string{"go", "run"}, writeRoads(t, len(paddings), false)...)...)
 }
 
-// The values that the fifth release carries correctly also pass between that release and this version.
+// The values that release 0.5 carries correctly also pass between that release and this version.
 func TestValueRoadsWithTheFifthRelease(t *testing.T) {
 	files := writeRoads(t, 1, true)
 	t.Run("farm of the release", func(t *testing.T) {

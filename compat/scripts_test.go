@@ -7,7 +7,7 @@ import (
 	"farm/internal/dev/released"
 )
 
-// Release c3fa948 has written other command lines for these scripts, and --id still continues its jobs.
+// Release 0.4 has written other command lines for these scripts, and --id still continues its jobs.
 func TestScriptsOfARelease(t *testing.T) {
 	needConfinement(t)
 	release := releaseBinary(t, released.Level4)

@@ -24,7 +24,7 @@ type step struct {
 	want        string
 }
 
-// securedData lists the content of the data folders and backups of release 6eb0433. The commands run in
+// securedData lists the content of the data folders and backups of release 0.2. The commands run in
 // this order.
 var securedData = []step{
 	{"token from before a rotation", "teller", args{"exec", "acct-a", "Money"}, `20`},
@@ -70,26 +70,26 @@ var securedData = []step{
 // anything is the expected output of a command that only has to succeed.
 const anything = "(anything)"
 
-// The current farm opens the secured data folders of release 6eb0433 and continues their tasks.
+// The current farm opens the secured data folders of release 0.2 and continues their tasks.
 func TestSecuredData(t *testing.T) {
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
-			farm := unpackSecured(t, "testdata/stored/6eb0433-"+store+".tar.gz", time.Minute)
+			farm := unpackSecured(t, "testdata/stored/0.2-"+store+".tar.gz", time.Minute)
 			farm.mustRun(t, "verify", ".farm/n1")
 			checkSecuredData(t, startDev(t, farm.dir, farm.env, "-n", "1"))
 		})
 	}
 }
 
-// The current farm restores the backups of release 6eb0433, as a whole and by namespace.
+// The current farm restores the backups of release 0.2, as a whole and by namespace.
 func TestReleasedBackups(t *testing.T) {
 	for name, key := range map[string]args{"plain": nil, "encrypted": {"--key", "backup.key"}} {
 		t.Run(name, func(t *testing.T) {
-			file, err := filepath.Abs("testdata/stored/6eb0433-" + name + ".backup")
+			file, err := filepath.Abs("testdata/stored/0.2-" + name + ".backup")
 			if err != nil {
 				t.Fatal(err)
 			}
-			farm := unpackSecured(t, "testdata/stored/6eb0433-wal.tar.gz", time.Minute) // it has the tokens and the key
+			farm := unpackSecured(t, "testdata/stored/0.2-wal.tar.gz", time.Minute) // it has the tokens and the key
 			withFile := func(command ...string) string { return farm.mustRun(t, append(append(command, key...), file)...) }
 			if got := withFile("backup", "verify", "-o", "{{.content.namespaces}}"); got != "8" {
 				t.Errorf("the backup has %s namespaces, want 8", got)

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// The data folder and the backup of release 0556f48 contain the same farm. Its queue "later" is paused.
+// The data folder and the backup of release 0.5 contain the same farm. Its queue "later" is paused.
 const (
-	storedChunksFolder = "testdata/stored/0556f48-wal.tar.gz"
-	storedChunksBackup = "testdata/stored/0556f48-plain.backup"
+	storedChunksFolder = "testdata/stored/0.5-wal.tar.gz"
+	storedChunksBackup = "testdata/stored/0.5-plain.backup"
 )
 
-// The current farm opens the data folder of release 0556f48, whose large values are files beside the log.
+// The current farm opens the data folder of release 0.5, whose large values are files beside the log.
 func TestStoredChunks(t *testing.T) {
 	needConfinement(t)
 	farm := unpackSecured(t, storedChunksFolder, 15*time.Minute)

@@ -12,16 +12,16 @@ import (
 	"farm/internal/base/sys/clock"
 )
 
-// The data folder and the backup of release 95a6677 contain the same farm. Its queue "later" is paused, and its deployment
+// The data folder and the backup of release 0.7 contain the same farm. Its queue "later" is paused, and its deployment
 // has four versions with two executables. The archive also has the source of the second one in bank, and the program service.
 const (
-	storedDeploymentFolder = "testdata/stored/95a6677-wal.tar.gz"
-	storedDeploymentBackup = "testdata/stored/95a6677-plain.backup"
+	storedDeploymentFolder = "testdata/stored/0.7-wal.tar.gz"
+	storedDeploymentBackup = "testdata/stored/0.7-plain.backup"
 )
 
-// The current farm opens the data folder of release 95a6677, runs its executables and timers, and deploys over them.
+// The current farm opens the data folder of release 0.7, runs its executables and timers, and deploys over them.
 func TestStoredDeployment(t *testing.T) {
-	farm := unpackDeployment(t)
+	farm := unpackDeployment(t, storedDeploymentFolder)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {
 		return startDev(t, farm.dir, farm.env, "-n", "1", "--slots", "2")
@@ -30,26 +30,32 @@ func TestStoredDeployment(t *testing.T) {
 
 // The current farm does the same with the backup of that release.
 func TestStoredDeploymentInABackup(t *testing.T) {
-	file, err := filepath.Abs(storedDeploymentBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	farm := unpackDeployment(t) // it has the tokens and the programs
-	if err := os.RemoveAll(filepath.Join(farm.dir, ".farm/n1")); err != nil {
-		t.Fatal(err)
-	}
-	farm.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+	farm := unpackDeployment(t, storedDeploymentFolder) // it has the tokens and the programs
+	farm.replaceByBackup(t, storedDeploymentBackup)
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {
 		return startNode(t, farm.dir, farm.env, append(allowAll(t), "--data", "restored", "--slots", "2")...)
 	})
 }
 
-func unpackDeployment(t *testing.T) *dev {
+// replaceByBackup removes the data of an unpacked node, and restores a backup to the folder "restored".
+func (d *dev) replaceByBackup(t *testing.T, backup string) {
+	t.Helper()
+	file, err := filepath.Abs(backup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(filepath.Join(d.dir, ".farm/n1")); err != nil {
+		t.Fatal(err)
+	}
+	d.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+}
+
+func unpackDeployment(t *testing.T, archive string) *dev {
 	needConfinement(t)
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the stored executables are for amd64")
 	}
-	return unpackSecured(t, storedDeploymentFolder, 15*time.Minute)
+	return unpackSecured(t, archive, 15*time.Minute)
 }
 
 // checkStoredDeployment starts the farm twice, and moves its clock in between.

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// The data folder and the backup of release c3fa948 contain the same farm. Its queue "later" is paused.
+// The data folder and the backup of release 0.4 contain the same farm. Its queue "later" is paused.
 const (
-	storedJobsFolder = "testdata/stored/c3fa948-wal.tar.gz"
-	storedJobsBackup = "testdata/stored/c3fa948-plain.backup"
+	storedJobsFolder = "testdata/stored/0.4-wal.tar.gz"
+	storedJobsBackup = "testdata/stored/0.4-plain.backup"
 	// storedSquares is the number of inputs of its jobs "large" and "folds".
 	storedSquares = 50_000
 )
 
-// The current farm opens the data folder of release c3fa948, and continues its jobs by their rules.
+// The current farm opens the data folder of release 0.4, and continues its jobs by their rules.
 func TestStoredJobs(t *testing.T) {
 	farm := unpackStoredJobs(t)
 	farm.mustRun(t, "verify", ".farm/n1")

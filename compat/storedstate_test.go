@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// The data folder and the backup of release b9ecfdb contain the same farm. Its queue "later" is paused. The archive also
+// The data folder and the backup of release 0.6 contain the same farm. Its queue "later" is paused. The archive also
 // has the source of two programs: service uses declared variables and serves a handler that waits, and model has methods.
 const (
-	storedStateFolder = "testdata/stored/b9ecfdb-wal.tar.gz"
-	storedStateBackup = "testdata/stored/b9ecfdb-plain.backup"
+	storedStateFolder = "testdata/stored/0.6-wal.tar.gz"
+	storedStateBackup = "testdata/stored/0.6-plain.backup"
 )
 
-// The current farm opens the data folder of release b9ecfdb, with its patched and declared variables and its waiting handlers.
+// The current farm opens the data folder of release 0.6, with its patched and declared variables and its waiting handlers.
 func TestStoredState(t *testing.T) {
 	needConfinement(t)
 	farm := unpackSecured(t, storedStateFolder, 15*time.Minute)

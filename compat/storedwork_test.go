@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// The data folder and the backup of release 0959399 contain the same farm.
+// The data folder and the backup of release 0.3 contain the same farm.
 const (
-	storedFolder = "testdata/stored/0959399-wal.tar.zst"
-	storedBackup = "testdata/stored/0959399-plain.backup"
+	storedFolder = "testdata/stored/0.3-wal.tar.zst"
+	storedBackup = "testdata/stored/0.3-plain.backup"
 	// afterBackoff is a time after the making of these files at which their task "saved" runs again.
 	afterBackoff = 15 * time.Minute
 )
@@ -24,7 +24,7 @@ var storedInputs = []string{"in/a.txt", "in/deep/b c.txt", "in/long.txt"}
 
 const wordCounts = "2\n3\n200000"
 
-// finishedWork lists what release 0959399 has finished or stored. Each job of a command or program exists
+// finishedWork lists what release 0.3 has finished or stored. Each job of a command or program exists
 // twice: finished, and waiting in the paused queue "later".
 var finishedWork = []step{
 	{"results of commands", "", args{"job", "results", "--out-dir", "cmd-done", "cmd-done"}, wordCounts},
@@ -41,7 +41,7 @@ var finishedWork = []step{
 	{"waiting program", "", args{"job", "show", "-o", "{{.state}} {{.done}}/{{.inputs}}", "prog-waits"}, `running 0/3`},
 }
 
-// continuedWork runs what release 0959399 has left waiting.
+// continuedWork runs what release 0.3 has left waiting.
 var continuedWork = []step{
 	{"queue resumes", "", args{"queue", "resume", "later"}, ``},
 	{"fold of the waiting commands", "", args{"job", "wait", "cmd-waits"}, `200005`},
@@ -53,7 +53,7 @@ var continuedWork = []step{
 	{"token that may not", "cells", args{"run", "--", "echo", "hi"}, denied},
 }
 
-// The current farm opens the data folder of release 0959399, runs its commands and its compiled program, and
+// The current farm opens the data folder of release 0.3, runs its commands and its compiled program, and
 // answers the released HTTP routes about them.
 func TestStoredWork(t *testing.T) {
 	farm := unpackStored(t)

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +31,7 @@ func TestJobsOfReleasesContinueWithTheirTables(t *testing.T) {
 	d.mustRun(t, "run", "--in", "one.jsonl", "--with-inputs", "--out", "year=2024/t.parquet", "--", "echo", "{a}")
 	for _, r := range []released.Release{released.Level3, released.Level4} {
 		for name, table := range map[string]string{"unnamed": "t.csv", "folder": "year=2024/t.parquet"} {
-			args := []string{"run", "--id", name + r.Version, "--in", table, "--", "echo", "{a}"}
+			args := []string{"run", "--id", fmt.Sprint(name, r.Level), "--in", table, "--", "echo", "{a}"}
 			old := d.command(t, args...)
 			old.Path = releaseBinary(t, r)
 			want, err := old.Output()
@@ -65,7 +66,7 @@ func TestJobsOfReleasesContinueWithTheirJSON(t *testing.T) {
 	}
 	for _, r := range []released.Release{released.Level3, released.Level4} {
 		for _, name := range []string{"same", "renamed"} {
-			args := []string{"map", "--id", name + r.Version, "--call", "ID", "--in", name + ".jsonl", "f.go"}
+			args := []string{"map", "--id", fmt.Sprint(name, r.Level), "--call", "ID", "--in", name + ".jsonl", "f.go"}
 			old := d.command(t, args...)
 			old.Path = releaseBinary(t, r)
 			if out, err := old.CombinedOutput(); err != nil {
@@ -86,7 +87,7 @@ func checkPipedJSON(t *testing.T, r released.Release, command func(args ...strin
 	t.Helper()
 	input := strings.Repeat(`{"id": 1}`+"\n", 1100) + `{"id": 2, "unit_price": 2} {"id": 4711, "unit_price": 3}`
 	run := func(binary, id, input string) (string, error) {
-		cmd := command("map", "--id", id+r.Version, "--call", "ID", "f.go")
+		cmd := command("map", "--id", fmt.Sprint(id, r.Level), "--call", "ID", "f.go")
 		cmd.Path, cmd.Stdin = cmp.Or(binary, cmd.Path), strings.NewReader(input)
 		out, err := cmd.CombinedOutput()
 		return string(out), err

@@ -74,7 +74,7 @@ func TestMixedVersionsOfOlderReleases(t *testing.T) {
 
 func upgradeUnderLoad(t *testing.T, r released.Release) {
 	m := startMixed(t, r)
-	// A leader of bd744d1 forgets to stop a task that is cancelled while its worker connects. So the
+	// A leader of 0.1 forgets to stop a task that is cancelled while its worker connects. So the
 	// load begins when that leader has all workers.
 	m.lead(oldNode)
 	m.awaitWorkers()

@@ -18,10 +18,7 @@ import (
 
 // corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
 // TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
-var corrected = map[string]string{
-	`^nil-interface\+binary .* by (method-\w+|exact-reply|argument|message-of-method|result)\b.*\n.*\n\+ [^r]`: "an argument or result " +
-		"has silently lost the fields that a MarshalBinary without the tag lacks, and that the release before has delivered",
-}
+var corrected = map[string]string{}
 
 // gateUses is the size of a short run, with the seed of the gate.
 var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}
@@ -49,7 +46,7 @@ func TestGeneratedUses(t *testing.T) {
 	}
 }
 
-// The uses of the gate show each of these breaks between the sixth and the seventh release.
+// The uses of the gate show each of these breaks between releases 0.6 and 0.7.
 func TestGeneratedUsesFindKnownBreaks(t *testing.T) {
 	known := map[string]string{
 		`^nil-interface\+binary .* by method-message\n.*\n\+ \d`:   "a message loses the fields that MarshalBinary lacks",
@@ -127,7 +124,7 @@ type usesProgram struct {
 	usePlan
 	files      []string // of the client, in one folder
 	model      string   // folder with the package of its methods
-	movesClock bool     // the sixth release cannot shift the clock that measures delays
+	movesClock bool     // release 0.6 cannot shift the clock that measures delays
 }
 
 // writeUses writes a program that a release and all later versions compile. With the flag -artifacts, go test keeps it.

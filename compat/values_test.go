@@ -8,7 +8,7 @@ import (
 	"farm/tasks"
 )
 
-// A worker of the fourth release cannot store some values that this version stores. It either reads such a value
+// A worker of release 0.4 cannot store some values that this version stores. It either reads such a value
 // correctly or fails the cell that needs it, and the namespace stays usable on both.
 func TestValuesThatTheFourthReleaseCannotStore(t *testing.T) {
 	m := startMixed(t, released.Level4)
@@ -66,7 +66,7 @@ min, max := 1, 9
 	})
 }
 
-// A worker of the fourth release keeps a value with methods in one of two forms, which depends on the place of the operand.
+// A worker of release 0.4 keeps a value with methods in one of two forms, which depends on the place of the operand.
 // Each of these cells is right with only one form, and must stay right if this version has stored the value.
 func TestYaegiValuesInInterfacesOnTheFourthRelease(t *testing.T) {
 	m := startMixed(t, released.Level4)

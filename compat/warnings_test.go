@@ -32,7 +32,7 @@ func startNodeForPrograms(t *testing.T) *dev {
 	return start(t, current, t.TempDir(), nil, nodeReadyLine, append(node, "--allow", "programs", "--work-dir", t.TempDir()))
 }
 
-// In the sixth release, a field with the tag farm:"-" travels in arguments and results.
+// In release 0.6, a field with the tag farm:"-" travels in arguments and results.
 func TestUnsentFieldsAreNamed(t *testing.T) {
 	farm, dir := startNodeForPrograms(t), filepath.Join(t.TempDir(), "archive")
 	writeFolder(t, dir, map[string]string{"archive.go": archivePackage})
@@ -58,7 +58,7 @@ func TestUnsentFieldsAreNamed(t *testing.T) {
 	u.equal(strings.Count(string(out), "arrives empty in the result"), 1)
 }
 
-// The command of the sixth release does not replace the package farm of the module by its runtime.
+// The command of release 0.6 does not replace the package farm of the module by its runtime.
 func TestOldCommandWithTheNewLibrary(t *testing.T) {
 	old, farm, dir := releaseBinary(t, released.Level6), startNodeForPrograms(t), filepath.Join(t.TempDir(), "archive")
 	checkout, err := filepath.Abs("..")

@@ -17,5 +17,6 @@
 //
 // No case runs again after a difference, so a script must wait for each event that its output shows.
 //
-// A new release needs nothing here. Its line in farm/internal/dev/released adds it to the comparison.
+// The line of a new release in farm/internal/dev/released adds it to the comparison. If a new example
+// in its help names a file or an object, testdata/help.sh must create that.
 package oracle

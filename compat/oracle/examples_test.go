@@ -20,6 +20,9 @@ const servicePort = "127.0.0.1:8080"
 // webOfPages matches the address at which the pages expect the HTTP port of "farm dev".
 var webOfPages = regexp.MustCompile(`127\.0\.0\.1:750\d`)
 
+// missingWaits completes a page of release 0.8 that reads an object while a message to it can be due.
+var missingWaits = strings.NewReplacer("\nfarm get order-17 Status", "\neventually settled\nfarm get order-17 Status")
+
 // manualScripts returns a case for each page of a release that shows commands with their output, and for
 // each of its notebooks.
 func manualScripts(t *testing.T, release *version) map[string]script {
@@ -56,7 +59,8 @@ func pageScript(t *testing.T, text string) script {
 		case isFile:
 			s.addFile(name, block[2])
 		case block[1] == "sh":
-			check(t, s.add(webOfPages.ReplaceAllLiteralString(block[2], "$WEB")))
+			code := webOfPages.ReplaceAllLiteralString(block[2], "$WEB")
+			check(t, s.add(missingWaits.Replace(code)))
 		}
 	}
 	if s.mentions("kill -9") { // the farm must survive the loss of a node
@@ -118,7 +122,7 @@ var commandHeading = regexp.MustCompile(`(?m)^## farm (.+)\n`)
 // sharedCases lists the commands with few examples, which share a case and its farm.
 var sharedCases = map[string][]string{
 	"variables": {"exec", "repl", "get", "set", "remove", "scatter", "gather"},
-	"deploy":    {"deployment"},
+	"deploy":    {"deployment", "call"},
 	"task":      {"logs"},
 	"backup":    {"restore", "verify", "secret"},
 	"token":     {"login", "logout", "audit", "rotate"},

@@ -7,7 +7,7 @@ import (
 )
 
 func TestScriptHasAStepForEachStatement(t *testing.T) {
-	s, err := parseCase("#: since c3fa948\n# Comment\ncat >a <<'END'\n# text\nEND\nfalse # exits 1 2\n# Comment\necho 'a\nb'; echo c\nls\nls\n")
+	s, err := parseCase("#: since 0.4\n# Comment\ncat >a <<'END'\n# text\nEND\nfalse # exits 1 2\n# Comment\necho 'a\nb'; echo c\nls\nls\n")
 	check(t, err)
 	want := []step{
 		{"cat >a <<'END'", "cat >a <<'END'\n# text\nEND", []int{0}},
@@ -136,6 +136,9 @@ func TestFilesOfTheComparisonAreValid(t *testing.T) {
 	check(t, err)
 	corpus := corpusScripts(t)
 	for _, entry := range accepted {
+		if _, err := findRelease(entry.release); err != nil {
+			t.Errorf("%s:%d: %v", acceptedFile, entry.line, err)
+		}
 		named := func(st step) bool { return st.Name == entry.step }
 		if strings.HasPrefix(entry.caseName, "corpus/") && !slices.ContainsFunc(corpus[entry.caseName].Steps, named) {
 			t.Errorf("%s:%d: %s has no command %s", acceptedFile, entry.line, entry.caseName, entry.step)

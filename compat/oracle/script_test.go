@@ -160,16 +160,25 @@ func corpusScripts(t *testing.T) map[string]script {
 	return scripts
 }
 
+func findRelease(version string) (released.Release, error) {
+	for _, r := range released.All {
+		if r.Version == version {
+			return r, nil
+		}
+	}
+	return released.Release{}, fmt.Errorf("there is no release %q; the last one is %s", version, released.Last.Version)
+}
+
 func parseCase(text string) (script, error) {
 	var s script
 	for _, line := range setting.FindAllStringSubmatch(text, -1) {
 		switch name, value := line[1], line[2]; name {
 		case "since":
-			i := slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == value })
-			if i < 0 {
-				return s, fmt.Errorf("there is no release %q", value)
+			r, err := findRelease(value)
+			if err != nil {
+				return s, err
 			}
-			s.Since = released.All[i].Level
+			s.Since = r.Level
 		case "farm":
 			s.Farm = strings.Fields(value)
 		case "no-farm":

@@ -11,6 +11,10 @@ prepare() {
 		[ -n "$ID" ] || farm exec stats 'var total int; func Add(n int) int { total += n; return total }' || return
 		ID=$(farm submit --detach -c 1)
 		;;
+	'ns undo')
+		# An ID serves one step, so the second round undoes that step again.
+		[ "$ROUND" = 2 ] || farm exec --id round1 'c{0..3}' 'a = 5'
+		;;
 	exec | repl | get | remove | gather | scatter | set | 'ns '*)
 		farm exec 'c{0..3}' 'a := 1; xs := []int{1, 2}' || return
 		[ "$noun" = ns ] || return 0
@@ -28,7 +32,10 @@ prepare() {
 		farm submit --queue mail -c 1
 		;;
 	'task cancel') ID=$(farm submit --detach --queue mail --delay 1h -c 1) ;;
-	'task '* | logs)
+	logs)
+		ID=$(farm submit --detach --ns c0 -c 'import "fmt"; fmt.Println("sent"); 1') && eventually settled
+		;;
+	'task '*)
 		ID=$(farm submit --detach --queue mail -c 'import "fmt"; fmt.Println("sent"); 1') && eventually settled
 		;;
 	'job retry' | 'job failures')
@@ -44,14 +51,16 @@ prepare() {
 		printf 'module example\n\ngo 1.26\n' >go.mod
 		printf 'package model\n\nimport "farm"\n\nvar Attempt = farm.Attempt\n' >model/model.go
 		;;
+	call) help_services && farm deploy --ns 'acct-*=Account' ./bank ;;
 	deploy)
-		echo 'pear,2' >prices.csv
-		for name in bank shop; do
-			printf 'package %s\n\ntype Till struct{ Sum int }\n\nfunc (t *Till) Add(n int) { t.Sum += n }\n' $name | module $name
-		done
+		help_services
 		[ -n "$SERVER" ] || worker farm --allow programs --grant network
 		;;
-	'deployment rollback') farm deploy --ns 'acct-*' --arg "edition=$((++EDITIONS))" ./bank ;;
+	'deployment rollback')
+		# The examples of releases before 0.8 deploy without a type.
+		local type=$(farm deployment show --json 'acct-*' | jq -r '.type // ""')
+		farm deploy --ns "acct-*${type:+=$type}" --arg "edition=$((++EDITIONS))" ./bank
+		;;
 	'cron add') ;;
 	'cron '*)
 		for name in $(farm cron list -o '{{.name}}'); do farm cron remove "$name"; done
@@ -90,6 +99,28 @@ prepare() {
 # settled succeeds if no task runs or is about to run.
 settled() {
 	[ "$(farm status -o '{{.tasks.queued}} {{.tasks.running}}')" = '0 0' ]
+}
+
+help_services() {
+	echo 'pear,2' >prices.csv
+	module bank <<-'GO'
+		package bank
+		type Account struct{ Money int }
+		func (a *Account) Deposit(n int) int { a.Money += n; return a.Money }
+		func (a *Account) Pay(to string, n int) string { a.Money -= n; return to }
+	GO
+	module shop <<-'GO'
+		package shop
+		type Till struct{ Sum int }
+		func (t *Till) Add(n int) { t.Sum += n }
+	GO
+	module tickets <<-'GO'
+		package tickets
+		type Order struct{ Seat string }
+		func (o *Order) Place(seat string) { o.Seat = seat }
+		type Seat struct{ Order string }
+		func (s *Seat) Reserve(order string) { s.Order = order }
+	GO
 }
 
 help_files() {

@@ -1,5 +1,5 @@
 // Uses runs generated uses of values and of subtasks, and writes their outcomes as JSON. TestGeneratedUses adds the
-// ways of ../roads and the file with the cases. The libraries of all releases from b9ecfdb on must compile it.
+// ways of ../roads and the file with the cases. The libraries of all releases from 0.6 on must compile it.
 //
 // No outcome may depend on timing, on a generated ID or on the text of a message.
 package main

@@ -35,6 +35,18 @@ var requirement = regexp.MustCompile(`(?m)^\t(\S+) (v\S+)`)
 
 // writeModules writes the go.mod and go.sum with which the release is built to dir.
 func (r Release) writeModules(ctx context.Context, checkout, dir string) error {
+	mod, sum, err := r.modules(ctx, checkout)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "go.mod"), mod, 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "go.sum"), sum, 0o644)
+}
+
+// modules returns the go.mod and go.sum with which the release is built.
+func (r Release) modules(ctx context.Context, checkout string) (mod, sum []byte, err error) {
 	// The earlier releases store the same bytes with the modules of Level4, and so they share one compilation.
 	if r.Level < Level4.Level {
 		r = Level4
@@ -44,12 +56,9 @@ func (r Release) writeModules(ctx context.Context, checkout, dir string) error {
 	mod, modErr := os.ReadFile(filepath.Join(checkout, "go.mod"))
 	sum, sumErr := os.ReadFile(filepath.Join(checkout, "go.sum"))
 	if err := errors.Join(oldModErr, oldSumErr, modErr, sumErr); err != nil {
-		return err
+		return nil, nil, err
 	}
-	if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte(mergeModules(string(oldMod), string(mod))), 0o644); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, "go.sum"), slices.Concat(oldSum, sum), 0o644)
+	return []byte(mergeModules(string(oldMod), string(mod))), slices.Concat(oldSum, sum), nil
 }
 
 // mergeModules returns the current go.mod with the module path of a release, and with its versions of ownModules.

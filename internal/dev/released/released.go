@@ -5,12 +5,13 @@ package released
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,22 +21,22 @@ import (
 
 // Release is a version of farm that this version must work with.
 type Release struct {
-	Version string
-	Level   int // its feature level
+	Version string // its number, such as 0.8
+	Level   int    // its feature level
 
 	commit string
 }
 
 // The releases, by their feature levels.
 var (
-	Level1 = Release{Version: "bd744d1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
-	Level2 = Release{Version: "6eb0433", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
-	Level3 = Release{Version: "0959399", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
-	Level4 = Release{Version: "c3fa948", Level: 4, commit: "c3fa948a1d18ce3e9a30c974a05f6de11af8d1ec"}
-	Level5 = Release{Version: "0556f48", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
-	Level6 = Release{Version: "b9ecfdb", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
-	Level7 = Release{Version: "95a6677", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
-	Level8 = Release{Version: "5f92a18", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
+	Level1 = Release{Version: "0.1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
+	Level2 = Release{Version: "0.2", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
+	Level3 = Release{Version: "0.3", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
+	Level4 = Release{Version: "0.4", Level: 4, commit: "c3fa948a1d18ce3e9a30c974a05f6de11af8d1ec"}
+	Level5 = Release{Version: "0.5", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
+	Level6 = Release{Version: "0.6", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
+	Level7 = Release{Version: "0.7", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
+	Level8 = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
 
 	// All lists the releases, the oldest first.
 	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8}
@@ -46,6 +47,11 @@ var (
 
 // toolchain builds the releases, because the first two compute wrong values if Go 1.27 builds them.
 const toolchain = "go1.26.8"
+
+// buildSettings lists the settings of the go command that change an executable.
+var buildSettings = []string{
+	"GOOS", "GOARCH", "GOAMD64", "GOARM64", "GOFLAGS", "GOEXPERIMENT", "GOFIPS140", "CGO_ENABLED",
+}
 
 // lockInterval is the time between two attempts to lock the cache.
 const lockInterval = 100 * time.Millisecond
@@ -60,7 +66,11 @@ func (r Release) Binary(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	binary := filepath.Join(cache, fmt.Sprintf("farm-%s-%s-%s-%s", r.Version, toolchain, runtime.GOOS, runtime.GOARCH))
+	name, err := r.binaryName(ctx)
+	if err != nil {
+		return "", err
+	}
+	binary := filepath.Join(cache, name)
 	if exists(binary) {
 		return binary, nil
 	}
@@ -76,6 +86,26 @@ func (r Release) Binary(ctx context.Context) (string, error) {
 		return os.Rename(built, binary)
 	})
 	return binary, err
+}
+
+// binaryName returns the name of the release's command in the cache. The name has a digest of the
+// inputs of the build, so a change of a module or a setting leads to a new build.
+func (r Release) binaryName(ctx context.Context) (string, error) {
+	checkout, err := findCheckout(ctx)
+	if err != nil {
+		return "", err
+	}
+	mod, _, err := r.modules(ctx, checkout)
+	if err != nil {
+		return "", err
+	}
+	query := exec.CommandContext(ctx, "go", append([]string{"env"}, buildSettings...)...)
+	settings, err := query.Output()
+	if err != nil {
+		return "", fmt.Errorf("read the settings of the go command: %w", err)
+	}
+	inputs := fmt.Appendf(nil, "%q %q %q %q %q", r.commit, toolchain, r.buildFlags(), settings, mod)
+	return fmt.Sprintf("farm-%s-%.8x", r.Version, sha256.Sum256(inputs)), nil
 }
 
 // BuildProgram compiles the package in dir with the library of the release. out is the absolute path of
@@ -99,12 +129,22 @@ func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	})
 }
 
-// build compiles a package of the release's source. It saves time by leaving out inlining and the data for
-// debuggers, so the result does not suit benchmarks. Third-party packages keep the flags of an ordinary
-// build, with which Go's cache has them.
+// buildFlags returns the flags with which the release builds fastest. The last release has many
+// packages in common with the checkout, and with -trimpath in GOFLAGS it finds them in Go's cache,
+// so it keeps the compiler's ordinary flags. Earlier releases compile their own packages without
+// inlining and the data for debuggers, so their commands do not suit benchmarks.
+func (r Release) buildFlags() []string {
+	flags := []string{"-buildvcs=false", "-ldflags=-s -w -X main.version=" + r.Version}
+	if r != Last {
+		flags = append(flags, "-gcflags=./...=-l -dwarf=false")
+	}
+	return flags
+}
+
+// build compiles a package of the release's source.
 func (r Release) build(ctx context.Context, source, pkg, out string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-gcflags=./...=-l -dwarf=false",
-		"-ldflags=-s -w -X main.version="+r.Version, "-o", out, pkg)
+	args := slices.Concat([]string{"build", "-o", out}, r.buildFlags(), []string{pkg})
+	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = source
 	cmd.Env = append(cmd.Environ(), "GOTOOLCHAIN="+toolchain, "GOROOT=")
 	if messages, err := cmd.CombinedOutput(); err != nil {
@@ -114,7 +154,8 @@ func (r Release) build(ctx context.Context, source, pkg, out string) error {
 }
 
 // withSource calls use with a folder that contains the source of the release. The folder is always the
-// same, because Go's cache finds a package only under the same path. So one process uses it at a time.
+// same, because without -trimpath Go's cache finds a package only under the same path. So one
+// process uses it at a time.
 func (r Release) withSource(ctx context.Context, cache string, use func(source string) error) error {
 	held, err := lock(ctx, filepath.Join(cache, "lock"))
 	if err != nil {
@@ -171,11 +212,10 @@ func exists(path string) bool {
 
 // Export writes the source of the release to dir, ready for the go command.
 func (r Release) Export(ctx context.Context, dir string) error {
-	top, err := git(ctx, "rev-parse", "--show-toplevel")
+	checkout, err := findCheckout(ctx)
 	if err != nil {
 		return err
 	}
-	checkout := strings.TrimSpace(top.String())
 	archive, err := git(ctx, "-C", checkout, "archive", "--format=tar", r.commit) // git archives only the current folder
 	if err != nil {
 		return err
@@ -197,6 +237,15 @@ func (r Release) ReadFile(ctx context.Context, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read %s of release %s: %w", path, r.Version, err)
 	}
 	return content, nil
+}
+
+// findCheckout returns the top folder of the repository that contains the current folder.
+func findCheckout(ctx context.Context) (string, error) {
+	top, err := git(ctx, "rev-parse", "--show-toplevel")
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimSpace(top.String()), nil
 }
 
 func git(ctx context.Context, args ...string) (*bytes.Buffer, error) {

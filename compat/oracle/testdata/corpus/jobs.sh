@@ -132,7 +132,7 @@ farm cron add --tz Europe/Berlin -c 1 berlin @yearly
 farm cron list -o '{{.name}}'
 
 ## large-message
-#: since b9ecfdb
+#: since 0.6
 farm exec inbox 'got := 0; func Take(xs []float64) { got = len(xs) + int(xs[len(xs)-1]) }'
 farm submit --id "sender$ROUND" -c 'import "farm"; xs := make([]float64, 300_000); for i := range xs { xs[i] = 1.5 }; farm.Send("inbox", "Take", xs)'
 farm task wait "sender$ROUND/1"

@@ -20,7 +20,7 @@ GO
 seq 6 | farm map --call Count ./m | jq -r -s 'if max == 1 then "each call finds only its own file" else "calls find earlier files" end'
 
 ## temporary-cache
-#: since c3fa948
+#: since 0.4
 #: farm --slots 1
 module m <<'GO'
 package m
@@ -116,7 +116,7 @@ seq 3 | farm map --id "long$ROUND" --call Square ./m
 farm cron add "yearly$ROUND" @yearly ./m
 
 ## methods
-#: since b9ecfdb
+#: since 0.6
 module m <<'GO'
 package m
 
