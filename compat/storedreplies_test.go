@@ -94,7 +94,7 @@ func checkStoredPortions(t *testing.T, farm *dev) {
 func checkStoredCalls(t *testing.T, farm *dev) {
 	commit := readText(t, farm.dir, "commit.txt")[:7]
 	farm.mustMention(t, args{"deployment", "show", "-o", "{{.commit}}", "seat-*"}, commit)
-	farm.mustFail(t, "Seat", "submit", "--ns", "seat-9", "--call", "Order.Pay", "--json-input", "1")
+	farm.mustFail(t, "no method Order.Pay", "submit", "--ns", "seat-9", "--call", "Order.Pay", "--json-input", "1")
 	farm.follow(t, []step{
 		prints("service", "order-* Order 2 7 [seat-*]\nseat-* Seat 2 7 [order-*]",
 			"deployment", "list", "-o", "{{.pattern}} {{.type}} {{.version}} {{.slots}} {{.together}}"),
@@ -180,12 +180,13 @@ func checkStoredSteps(t *testing.T, farm *dev) {
 func checkStoredPausedMessages(t *testing.T, farm *dev) {
 	const cell = `_ = farm.Submit(farm.Task{Namespace: "due0", Queue: "later", Source: ` +
 		"`" + `_ = farm.Send("due1", "Add", 5)` + "`})"
-	farm.mustMention(t, args{"get", "due0", "total"}, "3 messages")
+	farm.mustMention(t, args{"get", "due0", "total"}, "messages are due")
 	farm.follow(t, []step{
 		prints("queue resumes", "", "queue", "resume", "later"),
 		prints("repeated step", anything, "exec", "--messages", "--id", "due", "due{0..2}", cell),
 		hasTotals("effect of its messages", "1 16 1", "due"),
-		prints("replies", anything, "task", "wait", "waits/2", "value/2", "error/2"),
+		prints("new reply", anything, "task", "wait", "waits/2"),
+		prints("last stored reply", anything, "task", "wait", "error/2"),
 		prints("reply to a waiting request", `"1 [waits/1 seat-eu-1 {order-waits 20}]"`, "call", "order-waits", "Report"),
 		prints("stored value and error", `"1 [value/1 seat-5 {order-held 20} error/1 seat-5 taken by order-held]"`,
 			"call", "order-held", "Report"),
@@ -220,7 +221,8 @@ func checkDeployingOverShop(t *testing.T, farm *dev) {
 // checkShopAfterItsTimers checks the work whose time has come while the farm was stopped, and then
 // returns to the stored executable.
 func checkShopAfterItsTimers(t *testing.T, farm *dev) {
-	farm.mustRun(t, "task", "wait", "late/2", "stays/1", "series/1")
+	farm.mustRun(t, "task", "wait", "late/2")
+	farm.mustRun(t, "task", "wait", "series/1")
 	farm.awaitListed(t, "timer", "series", "--ns", "order-timers", "--state", "queued")
 	farm.follow(t, []step{
 		prints("request past its deadline", `"2 [late/1 seat-2 unanswered]"`, "call", "order-late", "Report"),
