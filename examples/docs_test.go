@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -20,6 +18,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
+	"farm/internal/dev/compiled"
 	"farm/localfarm"
 )
 
@@ -374,7 +373,7 @@ func _() {
 
 // The incomplete Go examples on these pages compile.
 func TestGoOfPages(t *testing.T) {
-	imported := exports(t, "farm/tasks", "farm/tasks/taskstest")
+	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, page := range []string{"../README.md", "../docs/handlers.md"} {
 		parts := 0
 		for _, b := range blocks(t, page) {
@@ -395,7 +394,7 @@ func TestGoOfPages(t *testing.T) {
 
 // A wrong type in the use of a declared handler does not compile.
 func TestWrongUseOfDeclaration(t *testing.T) {
-	imported := exports(t, "farm/tasks", "farm/tasks/taskstest")
+	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, line := range []string{
 		`Resize.Call(ctx, c, "a.png")`, `Resize.Submit(ctx, c, Thumb{})`, `Resize.Task(1)`, `var p Picture; p, err = Resize.Result(ctx, c, "a")`,
 		`Resize.Handle(mux, func(context.Context, Picture) (int, error) { return 0, nil })`,
@@ -422,23 +421,4 @@ func typeErrors(from types.Importer, text string) (errs []error) {
 	}}
 	_, _ = check.Check("p", fset, []*ast.File{file}, nil) // reports all errors to config.Error
 	return errs
-}
-
-// exports returns an importer for packages and their dependencies, as the go command has
-// built them.
-func exports(t *testing.T, packages ...string) types.Importer {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "testing"}, packages...)...)
-	var told strings.Builder
-	cmd.Stderr = &told
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v\n%s", err, told.String())
-	}
-	files := map[string]string{}
-	for line := range strings.Lines(string(out)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[path] = file
-	}
-	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 }

@@ -8,7 +8,7 @@ import (
 // caller creates a token with the role call for acct-1 and acct-2.
 func (s *bank) caller(name string, methods ...string) string {
 	s.t.Helper()
-	s.Step(&RaiseLevel{finalAnswers})
+	s.state.Step(&RaiseLevel{finalAnswers})
 	return s.create(Grant{Name: name, Role: RoleCall, Namespaces: []string{"acct-1", "acct-2"}, Queues: []string{DefaultQueue}, Handlers: methods}, 0)
 }
 
@@ -45,7 +45,7 @@ func TestRoleCallOnlyCalls(t *testing.T) {
 	} {
 		c := payment("pay")
 		change(c)
-		if r := s.Step(WithToken(front, c)); r.Code != Denied {
+		if r := s.state.Step(WithToken(front, c)); r.Code != Denied {
 			t.Errorf("%s: the result is %v", name, r)
 		}
 	}
@@ -96,13 +96,13 @@ func TestFinalAnswerOutlastsItsToken(t *testing.T) {
 func TestDetachedErrorIsParkedButHeard(t *testing.T) {
 	for _, level := range []uint64{finalAnswers - 1, finalAnswers} {
 		s := newBank(t)
-		s.Step(&RaiseLevel{level})
+		s.state.Step(&RaiseLevel{level})
 		c := payment("pay")
-		s.SetDetached(c)
+		s.state.SetDetached(c)
 		s.want(OK, s.web, c)
 		s.report("pay", Complete{Status: Failure, Cause: insufficient})
-		heard, final := s.Task("pay").Heard()
-		if parked := s.Task("pay").parked(); parked != (level == finalAnswers) || !heard || final {
+		heard, final := s.state.Task("pay").Heard()
+		if parked := s.state.Task("pay").parked(); parked != (level == finalAnswers) || !heard || final {
 			t.Errorf("level %d: parked %v, heard %v, final %v", level, parked, heard, final)
 		}
 	}
@@ -122,7 +122,7 @@ func TestOnlyCommittedStateActsOutside(t *testing.T) {
 	} {
 		t.Run(c.capability, func(t *testing.T) {
 			s := newBank(t)
-			s.Step(&RaiseLevel{c.level})
+			s.state.Step(&RaiseLevel{c.level})
 			has := append(slices.Clone(runsEverything), c.capability)
 			slices.Sort(has)
 			s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: slices.Compact(has)})
@@ -134,7 +134,7 @@ func TestOnlyCommittedStateActsOutside(t *testing.T) {
 			s.want(OK, s.web, payment("first"))
 			s.want(OK, s.web, payment("second"))
 			s.wantState("second", c.second)
-			first := s.Task("first")
+			first := s.state.Task("first")
 			s.want(OK, "", &Complete{Task: "first", Attempt: first.Attempt, Worker: "n1", Incarnation: 2, Epoch: first.Epoch, Status: Success})
 			s.wantState("second", Running)
 		})

@@ -39,13 +39,13 @@ func (s *shop) deploy(name string, namespaces ...string) {
 // report sends a report as the worker of a running task, and returns the code with which the task has failed, or OK.
 func (s *shop) report(id string, c Complete) Code {
 	s.t.Helper()
-	x, token := s.Task(id), ""
+	x, token := s.state.Task(id), ""
 	if x.Worker == "w" {
 		token = s.worker
 	}
 	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, x.Worker, 1, x.Epoch
 	s.want(OK, token, &c)
-	if code, _ := s.Task(id).Refusal(); code != 0 {
+	if code, _ := s.state.Task(id).Refusal(); code != 0 {
 		return code
 	}
 	return OK
@@ -84,7 +84,7 @@ var waysToPayroll = map[string]func(s *shop) Code{
 	"another service": func(s *shop) Code {
 		s.submit("a", Submit{ID: "b", Options: handling("shop", nil)})
 		s.deploy("office", "*")
-		return s.report("b", Complete{Status: Success, Access: &Access{Reads: s.stamps([]string{"payroll"})}})
+		return s.report("b", Complete{Status: Success, Access: &Access{Reads: s.state.stamps([]string{"payroll"})}})
 	},
 }
 
@@ -124,7 +124,7 @@ func TestConfinedTimerGetsNewTokens(t *testing.T) {
 	}
 	s.deploy(fmt.Sprint("shop", maxConfiners), "shop-*", "payroll")
 	tick()
-	if r := s.PermitsSubtask(s.Task(id), "", "payroll"); r.Code != OK {
+	if r := s.state.PermitsSubtask(s.state.Task(id), "", "payroll"); r.Code != OK {
 		t.Errorf("with a further pattern: %s", r.Detail)
 	}
 	for i := 1; i <= maxConfiners; i++ {
@@ -154,10 +154,10 @@ func TestRetryWidensConfinement(t *testing.T) {
 		}
 		s.deploy(c.token, c.namespaces...)
 		s.want(OK, s.admin, &Retry{ID: "b"})
-		if r := s.PermitsSubtask(s.Task("b"), "", "payroll"); r.Code != c.want {
+		if r := s.state.PermitsSubtask(s.state.Task("b"), "", "payroll"); r.Code != c.want {
 			t.Errorf("%s: %v, want %v", name, r.Code, c.want)
 		}
-		if r := s.PermitsSubtask(s.Task("b"), "", "bank"); r.Code != Denied {
+		if r := s.state.PermitsSubtask(s.state.Task("b"), "", "bank"); r.Code != Denied {
 			t.Errorf("%s: the task is no longer confined", name)
 		}
 	}

@@ -20,7 +20,7 @@ func newHandOverState(t *testing.T) *securedState {
 // runner creates a token with the role run for some namespaces, a moment after the previous one.
 func (s *securedState) runner(name string, lifetime int64, namespaces ...string) string {
 	s.t.Helper()
-	s.Advance(s.Clock + second)
+	s.state.Advance(s.state.Clock + second)
 	return s.create(Grant{Name: name, Role: RoleRun, Namespaces: namespaces, Queues: allNames}, lifetime)
 }
 
@@ -55,7 +55,7 @@ func TestHandOverKeepsAllWork(t *testing.T) {
 		s.want(OK, heir, &Retry{ID: "cancelled"})
 		s.want(OK, heir, &Submit{ID: "job.1", Job: "job", Kind: Run})
 		s.want(OK, heir, &ChangeSchedule{Name: "nightly", Change: RunNow, ID: "1"})
-		s.Advance(s.Clock + 10*second)
+		s.state.Advance(s.state.Clock + 10*second)
 		s.startWorker()
 		for _, id := range []string{"waiting", "delayed", "cancelled", "job.0", "job.1", RunID("nightly", "1")} {
 			if x := s.succeed(id, childIn("child-"+id, "")); x.State != Succeeded {
@@ -73,7 +73,7 @@ func TestHandOverGivesNoRights(t *testing.T) {
 	old, narrow := s.runner("old", 0, "a", "b"), s.runner("narrow", 0, "a")
 	reader := s.create(Grant{Name: "reader", Role: RoleRead, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
 	expired := s.runner("expired", second, "*")
-	s.Advance(s.Clock + second)
+	s.state.Advance(s.state.Clock + second)
 	s.want(Denied, narrow, &HandOverToken{old, narrow})
 	s.want(Conflict, s.admin, &HandOverToken{old, reader})
 	s.want(Conflict, s.admin, &HandOverToken{old, expired})
@@ -117,7 +117,7 @@ func TestHandOverWaitsForItsLevel(t *testing.T) {
 	s.want(Duplicate, heir, scheduleIn("a"))
 	s.want(Denied, heir, &Retry{ID: "t"})
 	s.want(OK, s.admin, &Retry{ID: "t"})
-	if by := s.Task("t").By; by != old {
+	if by := s.state.Task("t").By; by != old {
 		t.Errorf("the task belongs to %s", by)
 	}
 }
@@ -137,7 +137,7 @@ func TestRetryAdoptsTheTaskOfARevokedToken(t *testing.T) {
 		t.Fatalf("the task has a right that its new token lacks: %v", x.State)
 	}
 	s.want(OK, next, &Retry{ID: "t"})
-	if x := s.succeed("t", childIn("child", "a")); x.State != Succeeded || s.Task("child").By != next {
+	if x := s.succeed("t", childIn("child", "a")); x.State != Succeeded || s.state.Task("child").By != next {
 		t.Errorf("the task is %v: %q", x.State, x.Causes)
 	}
 }
@@ -155,7 +155,7 @@ func TestRepeatedScheduleChangesItsToken(t *testing.T) {
 			code = OK
 		}
 		s.want(code, token, scheduleIn("a"))
-		if x := s.Schedule("nightly"); x.By != owner || x.Next != 1000*second {
+		if x := s.state.Schedule("nightly"); x.By != owner || x.Next != 1000*second {
 			t.Errorf("after a request of %s, the schedule is %+v, want the token %s", token, x, owner)
 		}
 	}
@@ -168,7 +168,7 @@ func TestRepeatedScheduleChangesItsToken(t *testing.T) {
 	s.want(OK, s.admin, &RemoveToken{next})
 	s.want(Denied, s.runner("foreign", 0, "c"), scheduleIn("a"))
 	repeat(shorter, shorter)
-	s.Advance(s.Clock + month)
+	s.state.Advance(s.state.Clock + month)
 	repeat(wider, wider)
 }
 
@@ -190,10 +190,10 @@ func TestHandOversFollowAModel(t *testing.T) {
 				c = &RemoveToken{from}
 			}
 			possible := valid[to] && owner[from] == from
-			if got := s.Step(WithToken(s.admin, c)); (got.Code == OK) != possible {
+			if got := s.state.Step(WithToken(s.admin, c)); (got.Code == OK) != possible {
 				r.Fatalf("%+v: %+v", c, got)
 			}
-			s.State = mustLoad(s.settled())
+			s.state = mustLoad(s.state.settled())
 			if !possible {
 				continue
 			}
@@ -207,8 +207,8 @@ func TestHandOversFollowAModel(t *testing.T) {
 		for _, task := range tokens {
 			for i, token := range tokens {
 				want := valid[token] && owner[task] == token
-				uses := s.PermitsNamespace(task, fmt.Sprint("n", i)).Code == OK
-				if cancels := s.Permits(token, &Cancel{task}).Code == OK; uses != want || cancels != want {
+				uses := s.state.PermitsNamespace(task, fmt.Sprint("n", i)).Code == OK
+				if cancels := s.state.Permits(token, &Cancel{task}).Code == OK; uses != want || cancels != want {
 					r.Fatalf("task %s has the rights of token %s: %v, and belongs to it: %v; want %v", task, token, uses, cancels, want)
 				}
 			}
@@ -224,15 +224,15 @@ func TestPredecessorsAreBounded(t *testing.T) {
 	s.want(OK, s.admin, &HandOverToken{busy, heir})
 	for i := range MaxPredecessors + 1 {
 		want = append(want, fmt.Sprint("gone", i))
-		s.Step(&HandOverToken{want[len(want)-1], heir})
+		s.state.Step(&HandOverToken{want[len(want)-1], heir})
 	}
-	if got := mustLoad(s.settled()).Token(heir).predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
+	if got := mustLoad(s.state.settled()).Token(heir).predecessors; !slices.Equal(got, slices.Delete(want, 1, 3)) {
 		t.Errorf("the heir has %d predecessors, first %q", len(got), got[:3])
 	}
 	s.want(OK, s.admin, &Cancel{"t"})
 	s.want(OK, s.admin, &RemoveToken{heir})
 	s.want(OK, s.admin, &HandOverToken{"other", s.admin})
-	if s.settled().Get(heirPrefix+heir) != nil {
+	if s.state.settled().Get(heirPrefix+heir) != nil {
 		t.Error("a revoked heir without work has kept its record")
 	}
 }
@@ -243,7 +243,7 @@ func TestExpiredHeirKeepsItsWork(t *testing.T) {
 	old, heir := s.runner("old", 0, "a"), s.runner("heir", 10*second, "a")
 	s.want(OK, old, &Submit{ID: "t", Kind: Run})
 	s.want(OK, s.admin, &HandOverToken{old, heir})
-	s.Advance(s.Clock + 2*ExpiredTokenRetention)
+	s.state.Advance(s.state.Clock + 2*ExpiredTokenRetention)
 	s.runner("any", 0, "b") // removes outdated tokens
 	s.startWorker()
 	if x := s.succeed("t", childIn("child", "a")); x.State != Succeeded {

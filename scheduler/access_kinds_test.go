@@ -20,7 +20,7 @@ func TestKindsNeedTheirLevel(t *testing.T) {
 	s.want(Invalid, "", &Submit{ID: "a", Kind: Run, Options: now})
 	s.want(OK, "", &RaiseLevel{StatedKinds})
 	s.want(OK, "", &Submit{ID: "a", Kind: Run, Options: now})
-	if got := s.Task("a").Options.Work; got != "now" {
+	if got := s.state.Task("a").Options.Work; got != "now" {
 		t.Errorf("the stored kind is %q", got)
 	}
 	for _, token := range []string{"", s.admin} {
@@ -55,7 +55,7 @@ func TestTokensDoNotGainKinds(t *testing.T) {
 			s.want(Denied, token, c)
 		}
 		s.want(OK, token, &Submit{ID: g.Name, Kind: Run})
-		if code, _ := s.succeed(g.Name, &Submit{ID: "child", Kind: Run, Options: o}).Refusal(); code != Denied || s.Task("child") != nil {
+		if code, _ := s.succeed(g.Name, &Submit{ID: "child", Kind: Run, Options: o}).Refusal(); code != Denied || s.state.Task("child") != nil {
 			t.Errorf("a cell of %s has submitted the kind: %v", g.Name, code)
 		}
 	}

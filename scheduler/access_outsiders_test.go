@@ -37,17 +37,17 @@ func commandSchedule() Command {
 
 func (s *securedState) wantRequester(task, want string) {
 	s.t.Helper()
-	if got := s.Task(task).Requester(); got != want {
+	if got := s.state.Task(task).Requester(); got != want {
 		s.t.Errorf("the worker runs %s for %s, want %s", task, got, want)
 	}
 }
 
 // fire lets the schedule submit its next task, and returns the ID.
 func (s *securedState) fire() string {
-	x := s.Schedule("cron")
-	s.Advance(x.Next)
+	x := s.state.Schedule("cron")
+	s.state.Advance(x.Next)
 	s.want(OK, "", &FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Times: []int64{x.Next}, Next: x.Next + second})
-	return s.Schedule("cron").LastTask
+	return s.state.Schedule("cron").LastTask
 }
 
 // starts has each way to start the work of farmWithGuest, by the task that it starts. The schedule chooses its own ID.
@@ -73,7 +73,7 @@ func TestOtherTokensLeaveTheirMark(t *testing.T) {
 			}
 			refused := false
 			for _, step := range steps {
-				refused = CanLend(WithToken(actor, step)) && s.LendingAllowed(actor, step).Code == Denied
+				refused = CanLend(WithToken(actor, step)) && s.state.LendingAllowed(actor, step).Code == Denied
 				s.want(OK, actor, step) // the log of an older leader can have it
 			}
 			if refused != (c.level < NotedOutsiders) {
@@ -125,7 +125,7 @@ func TestHandlersLendNoExemption(t *testing.T) {
 		has := []string{"handler:h"}
 		s.want(OK, worker, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: has})
 		s.want(OK, s.admin, &Submit{ID: "h", Kind: Run, Options: &TaskOptions{Needs: has}})
-		h := s.Task("h")
+		h := s.state.Task("h")
 		s.want(OK, worker, &Complete{Task: "h", Attempt: h.Attempt, Worker: "w", Incarnation: 1, Epoch: h.Epoch, Status: Success, Submits: []*Submit{commandTask("child", "")}})
 		s.want(OK, s.admin, &Cancel{"child"})
 		s.want(OK, s.admin, &Retry{ID: "child"})

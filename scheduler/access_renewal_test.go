@@ -10,12 +10,12 @@ func TestRenewedTokenKeepsItsWorkers(t *testing.T) {
 	s.want(OK, token, machineUp("m"))
 	s.want(OK, s.admin, &Submit{ID: "t", Kind: Run, Namespace: "a"})
 	for range 3 {
-		s.Advance(s.Clock + RenewedLifetime - 1)
+		s.state.Advance(s.state.Clock + RenewedLifetime - 1)
 		s.want(OK, s.admin, &RenewToken{token})
 	}
 	s.wantOn("m", "t")
 
-	s.Advance(s.Clock + RenewedLifetime)
+	s.state.Advance(s.state.Clock + RenewedLifetime)
 	s.wantOn("", "t")
 	s.want(Denied, token, machineUp("m"))
 	s.want(OK, s.admin, &RenewToken{token})

@@ -17,7 +17,7 @@ import (
 
 // securedState applies commands as a replica does that restarts after each of them.
 type securedState struct {
-	*State
+	state *State
 	t     *testing.T
 	admin string
 }
@@ -32,7 +32,7 @@ var (
 
 func newSecuredState(t *testing.T) *securedState {
 	s := &securedState{mustLoad(plainRecords{}), t, TokenID(FirstToken, testKey(FirstToken))}
-	s.Advance(second)
+	s.state.Advance(second)
 	s.want(OK, "", &FoundCluster{"c"})
 	s.want(Conflict, "", secureAtOnce) // an older node could not apply it
 	s.want(OK, "", &RaiseLevel{Security})
@@ -48,14 +48,14 @@ func (s *securedState) want(code Code, token string, c Command) {
 	if err != nil || in.Done() != nil {
 		s.t.Fatalf("%T: %v, %v", c, err, in.Done())
 	}
-	before := s.settled()
-	if r := s.Step(decoded); r.Code != code {
+	before := s.state.settled()
+	if r := s.state.Step(decoded); r.Code != code {
 		s.t.Errorf("%T %+v of %q: %v (%s), want %v", c, c, token, r.Code, r.Detail, code)
 	}
-	if code != OK && !reflect.DeepEqual(before, s.settled()) {
+	if code != OK && !reflect.DeepEqual(before, s.state.settled()) {
 		s.t.Errorf("the refused %T has changed the state", c)
 	}
-	s.State = mustLoad(s.settled())
+	s.state = mustLoad(s.state.settled())
 }
 
 func (s *securedState) create(g Grant, lifetime int64) string {
@@ -67,10 +67,10 @@ func (s *securedState) create(g Grant, lifetime int64) string {
 
 // succeed reports the success of a running task, with its submissions.
 func (s *securedState) succeed(id string, submits ...*Submit) *TaskRecord {
-	t := s.Task(id)
-	s.Step(&Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, Submits: submits})
-	s.State = mustLoad(s.settled())
-	return s.Task(id)
+	t := s.state.Task(id)
+	s.state.Step(&Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, Submits: submits})
+	s.state = mustLoad(s.state.settled())
+	return s.state.Task(id)
 }
 
 func TestMatchesLikeRegexp(t *testing.T) {
@@ -125,7 +125,7 @@ func TestPatternsLimitCommands(t *testing.T) {
 		s.want(OK, bob, c)
 	}
 	s.want(OK, s.admin, &Retry{ID: "own"})
-	got := []string{s.Task("own").By, s.Job("own").By, s.Schedule("own").By, s.Queue(DefaultQueue).By, s.Task("shared").By}
+	got := []string{s.state.Task("own").By, s.state.Job("own").By, s.state.Schedule("own").By, s.state.Queue(DefaultQueue).By, s.state.Task("shared").By}
 	if want := []string{bob, bob, bob, bob, s.admin}; !slices.Equal(got, want) {
 		t.Errorf("the owners are %q, want %q", got, want)
 	}
@@ -148,7 +148,7 @@ func TestChildrenHaveTheRightsOfTheSubmitter(t *testing.T) {
 	s.want(OK, bob, &Submit{ID: "parent", Kind: Run})
 	s.succeed("parent", &Submit{ID: "child", Kind: Run})
 	child := s.succeed("child", &Submit{ID: "inside", Kind: Run, Namespace: "b"}, &Submit{ID: "outside", Kind: Run, Namespace: "a"})
-	if code, _ := child.Refusal(); code != Denied || child.By != bob || s.Task("inside") != nil {
+	if code, _ := child.Refusal(); code != Denied || child.By != bob || s.state.Task("inside") != nil {
 		t.Errorf("the child is %+v", child)
 	}
 }
@@ -162,14 +162,14 @@ func TestWorkOfAnInvalidToken(t *testing.T) {
 			s.want(OK, bob, c)
 		}
 		s.want(Conflict, bob, &RemoveToken{bob})
-		if at := s.NextDeadline(); at != 10*second {
+		if at := s.state.NextDeadline(); at != 10*second {
 			t.Errorf("the leader would advance the clock at %d", at)
 		}
 		if end == "was revoked" {
 			s.want(OK, s.admin, &RemoveToken{bob})
 		} else {
-			s.Advance(10 * second)
-			if s.NextDeadline() != 0 {
+			s.state.Advance(10 * second)
+			if s.state.NextDeadline() != 0 {
 				t.Error("the leader would advance the clock again and again")
 			}
 		}
@@ -178,8 +178,8 @@ func TestWorkOfAnInvalidToken(t *testing.T) {
 		if alone, parent := s.succeed("alone"), s.succeed("parent", &Submit{ID: "child", Kind: Run}); alone.State != Succeeded || parent.State != Failed {
 			t.Errorf("%s: the waiting tasks are %v and %v", end, alone.State, parent.State)
 		}
-		s.want(OK, "", &FireSchedule{Name: "tick", Revision: s.Schedule("tick").Revision, From: second, Times: []int64{second}, Next: 20 * second})
-		if x := s.Schedule("tick"); x.Fired != 0 || !strings.HasSuffix(x.Problem, end) {
+		s.want(OK, "", &FireSchedule{Name: "tick", Revision: s.state.Schedule("tick").Revision, From: second, Times: []int64{second}, Next: 20 * second})
+		if x := s.state.Schedule("tick"); x.Fired != 0 || !strings.HasSuffix(x.Problem, end) {
 			t.Errorf("%s: the schedule is %+v", end, x)
 		}
 		s.want(OK, s.admin, put)
@@ -195,7 +195,7 @@ func TestKeysOfMembers(t *testing.T) {
 	s.want(Duplicate, join, again)
 	s.want(Denied, join, &Enroll{"n2", "", testKey("n2")})
 	s.want(OK, "", &ChangeMember{again.Key, MemberJoined})
-	if m := s.Trust().Members; len(m) != 1 || m[0].Key != again.Key {
+	if m := s.state.Trust().Members; len(m) != 1 || m[0].Key != again.Key {
 		t.Errorf("after the node returned with a new folder, the members are %+v", m)
 	}
 	s.want(OK, NodePrefix+"n1", &Submit{ID: "a", Kind: Run})
@@ -215,7 +215,7 @@ func TestRotationStrandsNoToken(t *testing.T) {
 	s.want(OK, newer, &RemoveToken{s.admin})
 	s.want(OK, newer, next)
 	s.want(Duplicate, newer, next)
-	if n := len(s.Trust().Chain); n != MaxAuthorities {
+	if n := len(s.state.Trust().Chain); n != MaxAuthorities {
 		t.Errorf("the chain has %d certificates", n)
 	}
 }
@@ -223,16 +223,16 @@ func TestRotationStrandsNoToken(t *testing.T) {
 func TestUsersCannotFlushTheAuditLog(t *testing.T) {
 	s := newSecuredState(t)
 	for range MaxAuditEvents + 10 {
-		s.Step(&As{s.admin, &SetQueue{Name: "q", Paused: new(true)}})
+		s.state.Step(&As{s.admin, &SetQueue{Name: "q", Paused: new(true)}})
 	}
 	var got []string
-	for _, e := range s.AuditEvents(1, 4) {
+	for _, e := range s.state.AuditEvents(1, 4) {
 		got = append(got, fmt.Sprint(e.Number, " ", e.Action, " ", e.Detail))
 	}
 	if want := []string{"2 token.create role admin", "3 farm.secure ", "14 queue.set paused=true", "15 queue.set paused=true"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if records := len(s.settled()); records > MaxAuditEvents+10 {
+	if records := len(s.state.settled()); records > MaxAuditEvents+10 {
 		t.Errorf("there are %d records", records)
 	}
 }
@@ -243,7 +243,7 @@ func TestTokensAreDeterministic(t *testing.T) {
 		s := newSecuredState(t)
 		tokens := []string{s.admin, s.admin, s.create(adminGrant("brief", Fingerprint{}), 60*second),
 			s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"*1"}, Queues: allNames}, 0)}
-		running := mustLoad(s.settled())
+		running := mustLoad(s.state.settled())
 		g := newTraffic(seed, running)
 		if seed%2 == 0 {
 			g.share()
@@ -251,17 +251,17 @@ func TestTokensAreDeterministic(t *testing.T) {
 		for range 300 {
 			now := g.advance()
 			running.Advance(now)
-			s.Advance(now)
+			s.state.Advance(now)
 			c := g.command()
 			if rightFor(c)&(MayRun|MayConfigure) != 0 {
 				c = &As{tokens[g.rnd.IntN(len(tokens))], c}
 			}
-			if a, b := running.Step(c), s.Step(c); a != b {
+			if a, b := running.Step(c), s.state.Step(c); a != b {
 				t.Fatalf("seed %d, %+v: %+v and %+v", seed, c, a, b)
 			}
-			s.State = mustLoad(s.settled())
+			s.state = mustLoad(s.state.settled())
 		}
-		if !reflect.DeepEqual(running.settled(), s.settled()) {
+		if !reflect.DeepEqual(running.settled(), s.state.settled()) {
 			t.Fatalf("seed %d: the records differ", seed)
 		}
 	}
@@ -274,14 +274,14 @@ func TestIDsGiveNoAccessToOtherTasks(t *testing.T) {
 	id := TickID("pay", second)
 	s.want(OK, bob, &Submit{ID: id, Kind: Run})
 	s.want(OK, bob, &Submit{ID: "reader", Kind: Run, Options: &TaskOptions{Timing: Timing{After: []string{id}, AfterWhen: AllFinished}}})
-	s.want(OK, "", &FireSchedule{Name: "pay", Revision: s.Schedule("pay").Revision, From: second, Times: []int64{second}, Next: 2 * second})
-	if x := s.Schedule("pay"); x.Fired != 0 || x.Problem == "" || s.InputOf(s.Task("reader"), id) == nil {
+	s.want(OK, "", &FireSchedule{Name: "pay", Revision: s.state.Schedule("pay").Revision, From: second, Times: []int64{second}, Next: 2 * second})
+	if x := s.state.Schedule("pay"); x.Fired != 0 || x.Problem == "" || s.state.InputOf(s.state.Task("reader"), id) == nil {
 		t.Errorf("while bob has the ID, the schedule is %+v", x)
 	}
 	s.want(OK, bob, &Cancel{id})
 	s.want(OK, bob, &RemoveTask{id})
 	s.want(OK, s.admin, &Submit{ID: id, Kind: Run})
-	if s.InputOf(s.Task("reader"), id) != nil {
+	if s.state.InputOf(s.state.Task("reader"), id) != nil {
 		t.Error("the task of bob receives the result of the admin's task")
 	}
 }

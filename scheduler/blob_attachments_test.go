@@ -234,7 +234,7 @@ func TestFilesAreReleased(t *testing.T) {
 		start := newSecuredState(t)
 		start.want(OK, "", &RaiseLevel{NewestLevel})
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
-		s, twin := start.State, mustLoad(start.settled())
+		s, twin := start.state, mustLoad(start.state.settled())
 		g := &fileTraffic{rand.New(rand.NewPCG(seed, 27)), s}
 		for step := range 800 {
 			now := s.Clock + g.rnd.Int64N(second)
@@ -344,23 +344,23 @@ func TestLimitOfFiles(t *testing.T) {
 	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: runsEverything})
 	run := func(n int) *TaskRecord {
 		id := fmt.Sprint("t", n)
-		s.Step(&Submit{ID: id, Kind: Run, Options: workOptions(kinds.Command, nil)})
-		s.Step(&Retry{ID: id})
-		s.Step(&Complete{Task: id, Attempt: s.Task(id).Attempt, Worker: "w", Incarnation: 1, Status: Success, Files: gibibyte(s.State, n)})
-		return s.Task(id)
+		s.state.Step(&Submit{ID: id, Kind: Run, Options: workOptions(kinds.Command, nil)})
+		s.state.Step(&Retry{ID: id})
+		s.state.Step(&Complete{Task: id, Attempt: s.state.Task(id).Attempt, Worker: "w", Incarnation: 1, Status: Success, Files: gibibyte(s.state, n)})
+		return s.state.Task(id)
 	}
 	const most = MaxFileBytes >> 30
 	for n := range most {
 		run(n)
 	}
-	if first := s.Task("t0"); first == nil || first.OutputFiles() == nil || s.FileRoom() != 0 {
-		t.Fatalf("the first task is %+v, and the room %d", first, s.FileRoom())
+	if first := s.state.Task("t0"); first == nil || first.OutputFiles() == nil || s.state.FileRoom() != 0 {
+		t.Fatalf("the first task is %+v, and the room %d", first, s.state.FileRoom())
 	}
 	if code, why := run(most).Refusal(); code != Limit || !strings.HasSuffix(why, "granted folder") {
 		t.Errorf("beyond the limit: %v: %s", code, why)
 	}
 	shared := func(n int) Command {
-		return &Submit{ID: "shared", Kind: Run, Delay: second, Options: workOptions(kinds.Command, &Attachments{Shared: gibibyte(s.State, n)})}
+		return &Submit{ID: "shared", Kind: Run, Delay: second, Options: workOptions(kinds.Command, &Attachments{Shared: gibibyte(s.state, n)})}
 	}
 	s.want(Limit, "", shared(most))
 	s.want(OK, "", shared(1)) // the farm has this value already
@@ -412,7 +412,7 @@ func TestFullDisksLimitOutputFiles(t *testing.T) {
 		s.want(OK, "", c)
 	}
 	send := func(owner string, n int) Code {
-		return s.Step(&Upload{Owner: owner, Hash: chunk.Hash{byte(n)}, Bytes: make([]byte, chunk.MaxBytes)}).Code
+		return s.state.Step(&Upload{Owner: owner, Hash: chunk.Hash{byte(n)}, Bytes: make([]byte, chunk.MaxBytes)}).Code
 	}
 	const fit = maxUploadBytesWhenFull / chunk.MaxBytes
 	for n := range fit {
@@ -503,7 +503,7 @@ func TestAllowances(t *testing.T) {
 	}
 	s.want(OK, programs, &ChangeSchedule{Name: programs + "0", Change: RunNow, ID: "1"})
 	s.want(Conflict, s.admin, &ChangeSchedule{Name: programs + "0", Change: HandOver, ID: plain})
-	if !slices.ContainsFunc(s.AuditEvents(0, 100), func(e AuditEvent) bool { return e.Object == programs && e.Detail == "role run, allows programs" }) {
+	if !slices.ContainsFunc(s.state.AuditEvents(0, 100), func(e AuditEvent) bool { return e.Object == programs && e.Detail == "role run, allows programs" }) {
 		t.Error("the audit log lacks the allowance")
 	}
 
@@ -513,7 +513,7 @@ func TestAllowances(t *testing.T) {
 	s.want(OK, s.create(Grant{Name: "some", Role: RoleWorker, Queues: allNames, Namespaces: []string{"n"}}, 0),
 		&WorkerUp{Worker: "machine", Incarnation: 1, Slots: 9, Has: runsEverything})
 	s.want(Invalid, s.admin, &Submit{ID: "x", Kind: Run, Options: workOptions(kinds.Command, nil, "handler:h")})
-	if n := s.Counts().Running; n > 0 {
+	if n := s.state.Counts().Running; n > 0 {
 		t.Errorf("%d tasks run on the workers of other tokens", n)
 	}
 }
@@ -551,10 +551,10 @@ func TestWhoSubmitsPrograms(t *testing.T) {
 	} {
 		id := fmt.Sprint("t", i)
 		s.want(OK, s.admin, &Submit{ID: id, Kind: Run, Job: c.parentJob, Options: c.parent})
-		s.want(OK, c.reporter, &Complete{Task: id, Attempt: 1, Worker: s.Task(id).Worker, Incarnation: 1, Status: Success,
+		s.want(OK, c.reporter, &Complete{Task: id, Attempt: 1, Worker: s.state.Task(id).Worker, Incarnation: 1, Status: Success,
 			Submits: []*Submit{{ID: id + "/1", Kind: Run, Delay: maxDelay, Options: c.child}}})
-		code, why := s.Task(id).Refusal()
-		child := s.Task(id + "/1")
+		code, why := s.state.Task(id).Refusal()
+		child := s.state.Task(id + "/1")
 		if code != c.want || (child == nil) != (c.want != 0) {
 			t.Errorf("case %d: %v: %s", i, code, why)
 		} else if child != nil && child.Options.Work == "program" && !sameAttachments(child.Options.Attached, programOf("exe")) {
@@ -573,16 +573,16 @@ func TestArgumentsOfMessages(t *testing.T) {
 	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	s.want(OK, "", &Submit{ID: "sender", Kind: Run})
 	success := func(id string, submits ...*Submit) *Complete {
-		return &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: s.Task(id).Epoch, Status: Success, Submits: submits}
+		return &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: s.state.Task(id).Epoch, Status: Success, Submits: submits}
 	}
 	s.want(Missing, "", success("sender", message))
 	s.want(OK, "", uploadOf("weights"))
 	s.want(OK, "", success("sender", message))
-	if !mustLoad(s.settled()).Task("m").holds() {
+	if !mustLoad(s.state.settled()).Task("m").holds() {
 		t.Error("the waiting message does not hold its arguments")
 	}
 	s.want(OK, "", success("m"))
-	if err := checkFiles(s.State); err != nil || s.Task("m").holds() {
+	if err := checkFiles(s.state); err != nil || s.state.Task("m").holds() {
 		t.Errorf("the delivered message still holds its arguments, or: %v", err)
 	}
 }

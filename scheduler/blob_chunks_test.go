@@ -16,19 +16,19 @@ import (
 // bulk creates large values that need little memory, because they consist of the same chunk
 // many times.
 type bulk struct {
-	*State
+	state *State
 	t     *testing.T
 	hash  chunk.Hash
 	tasks int
 }
 
 func newBulk(t *testing.T) *bulk {
-	b := &bulk{State: mustLoad(plainRecords{}), t: t}
-	b.Advance(second)
-	b.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	b := &bulk{state: mustLoad(plainRecords{}), t: t}
+	b.state.Advance(second)
+	b.state.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	p := make([]byte, chunk.MaxBytes)
 	b.hash = chunk.HashOf(p)
-	if r := b.Step(&Upload{Hash: b.hash, Bytes: p}); r.Code != OK {
+	if r := b.state.Step(&Upload{Hash: b.hash, Bytes: p}); r.Code != OK {
 		t.Fatal(r)
 	}
 	b.complete("first", Delta{Put: []Item{{Key: "x", Manifest: b.manifest(1)}}}) // keeps the chunk
@@ -44,26 +44,26 @@ func (b *bulk) complete(ns string, c Delta) *TaskRecord {
 	b.t.Helper()
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
-	b.Step(&Submit{ID: id, Namespace: ns, Kind: Run})
-	x, n := b.Task(id), b.Namespace(ns)
+	b.state.Step(&Submit{ID: id, Namespace: ns, Kind: Run})
+	x, n := b.state.Task(id), b.state.Namespace(ns)
 	cmd := &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: x.Epoch, BaseVersion: n.Version, Status: Success, Delta: c}
 	again, err := DecodeCommand(wire.NewReader(cmd.AppendTo(nil)))
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if r := b.Step(again); r.Code != OK {
+	if r := b.state.Step(again); r.Code != OK {
 		b.t.Fatal(r)
 	}
-	b.Effects()
-	return b.Task(id)
+	b.state.Effects()
+	return b.state.Task(id)
 }
 
 // patch submits a change as a patch.
 func (b *bulk) patch(ns string, c Delta) (Result, *TaskRecord) {
 	b.tasks++
 	id := fmt.Sprint("t", b.tasks)
-	r := b.Step(&Submit{ID: id, Namespace: ns, Kind: PatchChunks, Body: c.Encode()})
-	return r, b.Task(id)
+	r := b.state.Step(&Submit{ID: id, Namespace: ns, Kind: PatchChunks, Body: c.Encode()})
+	return r, b.state.Task(id)
 }
 
 func cause(x *TaskRecord) string { return strings.Join(x.Causes, " ") }
@@ -94,7 +94,7 @@ func TestLargeValueLimits(t *testing.T) {
 		four.Put = append(four.Put, Item{Key: k, Manifest: b.manifest(partsOf)})
 	}
 	four.Put = append(four.Put, Item{Key: "n", Manifest: b.manifest(partsOf - 1)}, Item{Key: "o", Value: make([]byte, chunk.MaxBytes-5)})
-	if r, x := b.patch("c", four); r.Code != OK || x.State != Succeeded || b.Namespace("c").Bytes != MaxNamespaceBytes {
+	if r, x := b.patch("c", four); r.Code != OK || x.State != Succeeded || b.state.Namespace("c").Bytes != MaxNamespaceBytes {
 		t.Fatalf("a full namespace: %v %q", r, x.Causes)
 	}
 	if x := b.complete("c", Delta{Put: []Item{{Key: "p"}}}); x.State != Failed || !strings.Contains(cause(x), fmt.Sprintf("would hold %d, the limit is %d", MaxNamespaceBytes+1, MaxNamespaceBytes)) {
@@ -120,16 +120,16 @@ func recountBulk(b *bulk) error {
 			refs += uint64(len(it.Manifest.Chunks))
 		}
 	}
-	for name := range b.namespaces.byName {
-		b.StoredItems(name, 0, func(it Item, _ uint64) { add(it) })
+	for name := range b.state.namespaces.byName {
+		b.state.StoredItems(name, 0, func(it Item, _ uint64) { add(it) })
 	}
-	b.rec.Scan("u/", "", func(_ string, rec []byte) bool {
+	b.state.rec.Scan("u/", "", func(_ string, rec []byte) bool {
 		for _, it := range mustUndo(rec).previous {
 			add(it)
 		}
 		return true
 	})
-	if c, _ := b.blobs.chunks.count(b.hash); c.refs != refs {
+	if c, _ := b.state.blobs.chunks.count(b.hash); c.refs != refs {
 		return fmt.Errorf("%d references, counted %d", refs, c.refs)
 	}
 	return nil
@@ -155,15 +155,15 @@ func TestMalformedManifests(t *testing.T) {
 	}
 	// The kind of a patch must fit its body.
 	x := Delta{Put: []Item{{Key: "k", Manifest: b.manifest(1)}}}
-	b.Step(&Submit{ID: "p", Namespace: "a", Kind: Patch, Body: x.Encode()})
-	if p := b.Task("p"); p.State != Failed {
+	b.state.Step(&Submit{ID: "p", Namespace: "a", Kind: Patch, Body: x.Encode()})
+	if p := b.state.Task("p"); p.State != Failed {
 		t.Errorf("a plain patch with parts %s", p.State)
 	}
 	if r, _ := b.patch("a", Delta{Require: []Item{{Key: "k", Value: []byte("other")}}, Put: x.Put}); r.Code != OK {
 		t.Error(r)
 	}
 	b.complete("b", x)
-	if b.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
+	if b.state.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, make([]byte, 10)) != true || b.state.namespaces.hasPrefix(&Item{Manifest: b.manifest(2)}, []byte{1}) {
 		t.Error("how a value in parts begins")
 	}
 }
@@ -230,19 +230,19 @@ func TestNeededChunks(t *testing.T) {
 	b := newBulk(t)
 	p := []byte("part")
 	h := chunk.HashOf(p)
-	if b.Needed(b.hash) || !b.Needed(h) {
+	if b.state.Needed(b.hash) || !b.state.Needed(h) {
 		t.Error("what is there is needed, or what is not is not")
 	}
-	b.Step(&Upload{Hash: h, Bytes: p})
-	if b.Needed(h) {
+	b.state.Step(&Upload{Hash: h, Bytes: p})
+	if b.state.Needed(h) {
 		t.Error("needed again at once")
 	}
-	b.Advance(b.Clock + UploadLease/2 + 1)
-	if !b.Needed(h) {
+	b.state.Advance(b.state.Clock + UploadLease/2 + 1)
+	if !b.state.Needed(h) {
 		t.Error("not needed although half its time is over")
 	}
-	b.Step(&Upload{Owner: "w", Hash: h, Bytes: p})
-	if b.Needed(h) || b.Part(h) == nil || !bytes.Equal(b.Part(h), p) {
+	b.state.Step(&Upload{Owner: "w", Hash: h, Bytes: p})
+	if b.state.Needed(h) || b.state.Part(h) == nil || !bytes.Equal(b.state.Part(h), p) {
 		t.Error("needed after it was sent again")
 	}
 }
@@ -255,7 +255,7 @@ func TestHistoryInChunks(t *testing.T) {
 	restorable := func(want ...bool) {
 		t.Helper()
 		var is []bool
-		for _, v := range b.History("a") {
+		for _, v := range b.state.History("a") {
 			is = append(is, v.Restorable)
 		}
 		if !slices.Equal(is, want) {
@@ -276,9 +276,9 @@ func TestHistoryInChunks(t *testing.T) {
 	restorable(true, true, true, true, false, false)
 	b.complete("a", Delta{Put: []Item{{Key: "k", Value: []byte("small")}}})
 	restorable(true, true, false, false, false, false, false)
-	b.Step(&Submit{ID: "r", Namespace: "a", Kind: Restore, Body: RestoreBody(6)})
-	if it, _, _ := b.Stored("a", "k"); it.Manifest == nil || it.size() != earlyValueBytes-chunk.MaxBytes {
-		t.Errorf("restored to %d bytes, %q", it.size(), b.Task("r").Causes)
+	b.state.Step(&Submit{ID: "r", Namespace: "a", Kind: Restore, Body: RestoreBody(6)})
+	if it, _, _ := b.state.Stored("a", "k"); it.Manifest == nil || it.size() != earlyValueBytes-chunk.MaxBytes {
+		t.Errorf("restored to %d bytes, %q", it.size(), b.state.Task("r").Causes)
 	}
 	restorable(true, true, true, false, false, false, false, false)
 	for i := range 2 * HistoryVersions {
@@ -287,7 +287,7 @@ func TestHistoryInChunks(t *testing.T) {
 	if err := recountBulk(b); err != nil {
 		t.Error(err)
 	}
-	if c, _ := b.blobs.chunks.count(b.hash); c.refs != 1 {
+	if c, _ := b.state.blobs.chunks.count(b.hash); c.refs != 1 {
 		t.Errorf("%d references are left of a past that is over", c.refs)
 	}
 }
@@ -297,18 +297,18 @@ func TestHistoryInChunks(t *testing.T) {
 func TestForkInChunks(t *testing.T) {
 	b := newBulk(t)
 	b.patch("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf)}, {Key: "l", Value: []byte("v")}}})
-	before := len(b.settled())
-	b.Step(&Submit{ID: "f", Namespace: "b", Kind: Fork, Body: ForkBody("a")})
-	if x := b.Task("f"); x.State != Succeeded || b.Namespace("b").Bytes != b.Namespace("a").Bytes {
+	before := len(b.state.settled())
+	b.state.Step(&Submit{ID: "f", Namespace: "b", Kind: Fork, Body: ForkBody("a")})
+	if x := b.state.Task("f"); x.State != Succeeded || b.state.Namespace("b").Bytes != b.state.Namespace("a").Bytes {
 		t.Fatalf("%s %q", x.State, x.Causes)
 	}
 	size := 0
-	for k, rec := range b.settled() {
+	for k, rec := range b.state.settled() {
 		if strings.HasPrefix(k, "i/b/") {
 			size += len(rec)
 		}
 	}
-	if grown := len(b.settled()) - before; grown > 7 || size > 2*partsOf*chunk.HashBytes {
+	if grown := len(b.state.settled()) - before; grown > 7 || size > 2*partsOf*chunk.HashBytes {
 		t.Errorf("the fork made %d records, its items have %d bytes", grown, size)
 	}
 	if err := recountBulk(b); err != nil {

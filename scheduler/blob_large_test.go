@@ -50,7 +50,7 @@ func TestSizeOfBundlesByLevel(t *testing.T) {
 		{5, 16 << 30, 2 * chunk.MinBytes, Invalid},
 	} {
 		for name, use := range uses {
-			s := newSecuredState(t).State
+			s := newSecuredState(t).state
 			s.Step(&RaiseLevel{c.level})
 			if got := use(s, repeatedValue(s, c.size, c.length)); got != c.want {
 				t.Errorf("%s files, %+v: %v", name, c, got)
@@ -80,7 +80,7 @@ func TestRoomForUploadsByLevel(t *testing.T) {
 }
 
 func TestLargeSharedFilesDisplaceNoSpare(t *testing.T) {
-	s := newSecuredState(t).State
+	s := newSecuredState(t).state
 	s.Step(&RaiseLevel{NewestLevel})
 	for _, size := range []uint64{100, maxSpareBytes + 1} {
 		s.Advance(s.Clock + 1)

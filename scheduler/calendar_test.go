@@ -20,7 +20,7 @@ func newCalendarScene(t *testing.T, slots uint32) *scene {
 func TestDatesFollowTheCalendar(t *testing.T) {
 	s := newCalendarScene(t, 10)
 	s.submit("blocker", "", Timing{})
-	at := s.Today() + 2*hour
+	at := s.state.Today() + 2*hour
 	s.submit("dated", "", Timing{At: at})
 	s.submit("dated-in-n", "n", Timing{At: at})
 	s.submit("held", "", Timing{At: at, After: []string{"blocker"}, AfterWhen: AllFinished})
@@ -30,11 +30,11 @@ func TestDatesFollowTheCalendar(t *testing.T) {
 
 	s.do(&SetShift{Shift: -hour}) // the calendar was an hour fast
 	s.reload()
-	if got := s.Task("dated").NotBefore; got != s.Clock+3*hour {
-		t.Errorf("it starts in %d s", (got-s.Clock)/second)
+	if got := s.state.Task("dated").NotBefore; got != s.state.Clock+3*hour {
+		t.Errorf("it starts in %d s", (got-s.state.Clock)/second)
 	}
-	if got := s.Task("expires").Deadline(); got != s.Clock+3*hour {
-		t.Errorf("it expires in %d s", (got-s.Clock)/second)
+	if got := s.state.Task("expires").Deadline(); got != s.state.Clock+3*hour {
+		t.Errorf("it expires in %d s", (got-s.state.Clock)/second)
 	}
 	s.do(&SetShift{Shift: hour}) // now the calendar was two hours slow
 	s.wait(hour - second)
@@ -60,16 +60,16 @@ func TestDatesFollowTheCalendar(t *testing.T) {
 // started.
 func TestCorrectionReachesDates(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	s.submit("dated", "n", Timing{At: s.Today() + hour})
-	s.submit("expires", "", Timing{Deadline: s.Today() + hour})
+	s.submit("dated", "n", Timing{At: s.state.Today() + hour})
+	s.submit("expires", "", Timing{Deadline: s.state.Today() + hour})
 	s.do(&SetShift{Shift: 5 * hour})
 	s.wantState("dated", Running)
 	s.wantState("expires", Failed)
 	s.do(&SetShift{Shift: 0})
 	s.wantState("dated", Running)
 	s.wantState("expires", Failed)
-	s.submit("later", "", Timing{At: s.Today() + hour, Deadline: s.Today() + 2*hour})
-	if got := s.Task("later"); got.NotBefore != s.Clock+hour || got.Deadline() != s.Clock+2*hour {
+	s.submit("later", "", Timing{At: s.state.Today() + hour, Deadline: s.state.Today() + 2*hour})
+	if got := s.state.Task("later"); got.NotBefore != s.state.Clock+hour || got.Deadline() != s.state.Clock+2*hour {
 		t.Errorf("%+v", got.Options)
 	}
 }
@@ -78,9 +78,9 @@ func TestCorrectionReachesDates(t *testing.T) {
 func TestDatesAreCalendarTimes(t *testing.T) {
 	s := newCalendarScene(t, 10)
 	s.do(&SetShift{Shift: 2 * MaxAhead})
-	s.submit("soon", "", Timing{At: s.Today() + second, Deadline: s.Today() + 2*second})
-	s.submit("past", "", Timing{At: s.Today() - hour})
-	s.refused(&Submit{ID: "far", Kind: Run, Options: &TaskOptions{Timing: Timing{At: s.Today() + MaxAhead + 1}}}, Invalid, "days ahead")
+	s.submit("soon", "", Timing{At: s.state.Today() + second, Deadline: s.state.Today() + 2*second})
+	s.submit("past", "", Timing{At: s.state.Today() - hour})
+	s.refused(&Submit{ID: "far", Kind: Run, Options: &TaskOptions{Timing: Timing{At: s.state.Today() + MaxAhead + 1}}}, Invalid, "days ahead")
 	s.wantState("soon", Queued)
 	s.wantState("past", Running)
 	s.wait(second)
@@ -94,10 +94,10 @@ func TestDatesAreCalendarTimes(t *testing.T) {
 // A schedule continues after the calendar was set back, but no time runs twice.
 func TestScheduleAfterCorrection(t *testing.T) {
 	s := newCalendarScene(t, 10)
-	next := s.Today() + second
+	next := s.state.Today() + second
 	s.do(&PutSchedule{Name: "s", Spec: "x", CatchUp: CatchUpNone, Next: next, Task: &Submit{Kind: Run}})
 	fire := func(next int64, times ...int64) *FireSchedule {
-		x := s.Schedule("s")
+		x := s.state.Schedule("s")
 		return &FireSchedule{Name: "s", Revision: x.Revision, From: x.Next, Times: times, Next: next}
 	}
 	s.refused(fire(next+second, next), Invalid, "out of order") // too early
@@ -111,7 +111,7 @@ func TestScheduleAfterCorrection(t *testing.T) {
 	s.do(fire(next + second))
 	s.wait(second)
 	s.do(fire(next+2*second, next+second))
-	if x := s.Schedule("s"); x.Fired != 2 || s.NextSchedule() != next+2*second {
+	if x := s.state.Schedule("s"); x.Fired != 2 || s.state.NextSchedule() != next+2*second {
 		t.Errorf("%+v", x)
 	}
 }
@@ -120,13 +120,13 @@ func TestScheduleAfterCorrection(t *testing.T) {
 func TestNoCalendarBelowItsLevel(t *testing.T) {
 	s := newScene(t, 1)
 	s.submit("dated", "", Timing{At: s.now + hour})
-	if o := s.Task("dated").Options; !o.None() {
+	if o := s.state.Task("dated").Options; !o.None() {
 		t.Errorf("it keeps its date: %+v", o.Timing)
 	}
 	s.do(&PutSchedule{Name: "s", Spec: "x", CatchUp: CatchUpNone, Next: s.now + hour, Task: &Submit{Kind: Run}})
-	s.refused(&FireSchedule{Name: "s", Revision: s.Schedule("s").Revision, From: s.now + hour, Next: s.now + second}, Invalid, "out of order")
-	s.Settle()
-	if b := s.rec.Get("m"); b[0] != recordVersion {
+	s.refused(&FireSchedule{Name: "s", Revision: s.state.Schedule("s").Revision, From: s.now + hour, Next: s.now + second}, Invalid, "out of order")
+	s.state.Settle()
+	if b := s.state.rec.Get("m"); b[0] != recordVersion {
 		t.Errorf("the counters have format %d", b[0])
 	}
 }
@@ -141,7 +141,7 @@ func TestShiftIsWrittenDown(t *testing.T) {
 	s.do(c)
 	s.refused(c, Duplicate, "")
 	s.reload()
-	if s.Shift != c.Shift || s.Today() != s.now-3*hour {
-		t.Errorf("the state has shift %d", s.Shift)
+	if s.state.Shift != c.Shift || s.state.Today() != s.now-3*hour {
+		t.Errorf("the state has shift %d", s.state.Shift)
 	}
 }

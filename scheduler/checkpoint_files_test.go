@@ -26,7 +26,7 @@ func TestCheckpointHoldsItsFiles(t *testing.T) {
 	wantStored := func(text string, want bool) {
 		t.Helper()
 		s.reload()
-		if err := s.CheckRecords(func() error { return nil }); err != nil || (s.Part(chunk.HashOf([]byte(text))) != nil) != want {
+		if err := s.state.CheckRecords(func() error { return nil }); err != nil || (s.state.Part(chunk.HashOf([]byte(text))) != nil) != want {
 			t.Fatalf("want %t for the chunk %q; %v", want, text, err)
 		}
 	}
@@ -42,7 +42,7 @@ func TestCheckpointHoldsItsFiles(t *testing.T) {
 	s.do(saving("a", 3, "second"))
 	s.do(saving("b", 1, "second"))
 	wantStored("first", false)
-	if got := s.State.FilesOfCheckpoint("a", 0); !reflect.DeepEqual(got, manifestOf("second")) {
+	if got := s.state.FilesOfCheckpoint("a", 0); !reflect.DeepEqual(got, manifestOf("second")) {
 		t.Errorf("the checkpoint has the files %v", got)
 	}
 	s.end("a", Success)

@@ -19,7 +19,7 @@ func newCheckpointScene(t *testing.T) *scene {
 func (s *scene) access(id string) CheckpointAccess {
 	t := s.wantState(id, Running)
 	a := CheckpointAccess{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation}
-	if n := s.namespaces.get(t.Home()); n != nil {
+	if n := s.state.namespaces.get(t.Home()); n != nil {
 		a.Epoch, a.BaseVersion = n.Epoch, n.Version
 	}
 	return a
@@ -32,7 +32,7 @@ func (s *scene) saving(id string, number uint64, data string) *SaveCheckpoint {
 func (s *scene) wantCheckpoint(a CheckpointAccess, want string) {
 	s.t.Helper()
 	s.reload()
-	if got, r := s.LoadCheckpoint(&a); r.Code != OK || string(got) != want {
+	if got, r := s.state.LoadCheckpoint(&a); r.Code != OK || string(got) != want {
 		s.t.Fatalf("attempt %d of task %s loads %q, %v; want %q", a.Attempt, a.Task, got, r, want)
 	}
 }
@@ -50,7 +50,7 @@ func TestOnlyTheCurrentAttemptSaves(t *testing.T) {
 	late := s.saving("a", 9, "late")
 	s.do(&WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})
 	s.refused(late, Stale, "not the current one")
-	if _, r := s.LoadCheckpoint(&late.CheckpointAccess); r.Code != Stale {
+	if _, r := s.state.LoadCheckpoint(&late.CheckpointAccess); r.Code != Stale {
 		t.Errorf("a replaced attempt loads with %v", r)
 	}
 	for _, spoil := range []func(*SaveCheckpoint){
@@ -63,7 +63,7 @@ func TestOnlyTheCurrentAttemptSaves(t *testing.T) {
 	s.wantCheckpoint(s.access("a"), "second")
 	s.do(s.saving("a", 1, "third")) // a new incarnation begins with low numbers
 	s.wantCheckpoint(s.access("a"), "third")
-	if size, saved := s.CheckpointsOf("a"); size != 5 || saved != s.Clock {
+	if size, saved := s.state.CheckpointsOf("a"); size != 5 || saved != s.state.Clock {
 		t.Errorf("the checkpoint has %d bytes and the time %d", size, saved)
 	}
 }
@@ -156,13 +156,13 @@ func TestLifeOfACheckpoint(t *testing.T) {
 			s.do(save)
 			c.then(s)
 			records := 0
-			for key := range s.settled() {
+			for key := range s.state.settled() {
 				if strings.HasPrefix(key, checkpointPrefix) || strings.HasPrefix(key, checkpointDataPrefix) {
 					records++
 				}
 			}
 			want := map[bool]int{true: 2}[c.stays]
-			if l := s.checkpoints; l.count != want || l.bytes != uint64(5*want) || records != 2*want || s.HasCheckpoint("j.0") != c.stays {
+			if l := s.state.checkpoints; l.count != want || l.bytes != uint64(5*want) || records != 2*want || s.state.HasCheckpoint("j.0") != c.stays {
 				t.Errorf("%d checkpoints with %d bytes are in %d records, want %d checkpoints", l.count, l.bytes, records, want)
 			}
 		})
@@ -184,7 +184,7 @@ func TestCheckpointRefusals(t *testing.T) {
 	s.reload()
 	next := s.saving("a", 20, "next")
 	s.refused(next, Limit, "too often")
-	if r := s.CheckpointAllowed(next, s.Clock+1); r.Code != OK { // the clock of an idle farm stands still
+	if r := s.state.CheckpointAllowed(next, s.state.Clock+1); r.Code != OK { // the clock of an idle farm stands still
 		t.Errorf("a moment later: %v", r)
 	}
 	s.wait(1)
@@ -197,11 +197,11 @@ func TestCheckpointRefusals(t *testing.T) {
 	s.wantCheckpoint(s.access("a"), "of a new attempt")
 
 	never := func() error { return nil }
-	if err := s.CheckRecords(never); err != nil {
+	if err := s.state.CheckRecords(never); err != nil {
 		t.Error(err)
 	}
-	s.rec.Put(s.checkpoints.get("a", 0).key(checkpointDataPrefix), []byte{recordVersion})
-	if err := s.CheckRecords(never); err == nil {
+	s.state.rec.Put(s.state.checkpoints.get("a", 0).key(checkpointDataPrefix), []byte{recordVersion})
+	if err := s.state.CheckRecords(never); err == nil {
 		t.Error("nobody notices that the data is missing")
 	}
 }
@@ -222,7 +222,7 @@ func TestCheckpointsFillTheFarm(t *testing.T) {
 	for size, fit := range map[int]int{1: MaxCheckpoints, MaxCheckpointBytes: MaxTotalCheckpointBytes / MaxCheckpointBytes} {
 		t.Run(fmt.Sprint(fit), func(t *testing.T) {
 			s := newCheckpointScene(t)
-			s.checkpoints.rec = recordsWithoutData{s.rec}
+			s.state.checkpoints.rec = recordsWithoutData{s.state.rec}
 			s.submit("many", "", Timing{})
 			s.submit("one", "", Timing{})
 			c := s.saving("many", 1, strings.Repeat("x", size))
@@ -251,7 +251,7 @@ func TestTokensForCheckpoints(t *testing.T) {
 	c := &SaveCheckpoint{CheckpointAccess{Task: "a", Attempt: 1, Worker: "v", Incarnation: 1}, 1, []byte("x"), nil}
 	s.want(Denied, submitter, c)
 	s.want(OK, worker, c)
-	s.Advance(s.Clock + hour)
+	s.state.Advance(s.state.Clock + hour)
 	c.Number++
 	s.want(Denied, worker, c)
 }

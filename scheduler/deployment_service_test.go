@@ -24,15 +24,15 @@ func newServiceBank(t *testing.T) *bank {
 // wantVersions checks the kept versions of a pattern after a restart.
 func (s *bank) wantVersions(pattern string, want ...uint64) {
 	s.t.Helper()
-	s.State = mustLoad(s.settled())
+	s.state = mustLoad(s.state.settled())
 	var got []uint64
-	for _, d := range s.Versions(pattern) {
+	for _, d := range s.state.Versions(pattern) {
 		got = append(got, d.Version)
 	}
 	if !slices.Equal(got, want) {
 		s.t.Errorf("%s has the versions %d, want %d", pattern, got, want)
 	}
-	if err := s.CheckRecords(func() error { return nil }); err != nil {
+	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
 		s.t.Error(err)
 	}
 }
@@ -54,7 +54,7 @@ func TestServiceFieldsNeedTheLevel(t *testing.T) {
 			s.want(OK, "", &RaiseLevel{services})
 			s.want(OK, s.admin, c)
 			s.wantVersions(c.Deployment.Pattern, 1, 2, 3)
-			if got, want := s.DeploymentOf("acct-1"), c.Deployment; got.Type != want.Type || got.Slots != want.Slots || got.Commit != want.Commit {
+			if got, want := s.state.DeploymentOf("acct-1"), c.Deployment; got.Type != want.Type || got.Slots != want.Slots || got.Commit != want.Commit {
 				t.Errorf("the farm has stored %+v, want %+v", got, want)
 			}
 			c.Deployment.Commit = "another"

@@ -42,7 +42,7 @@ func (s slotFarm) call(prefix string, n int) {
 
 func (s slotFarm) wantAssigned(worker string, want int) {
 	s.t.Helper()
-	if got := s.Worker(worker).Assigned(); got != want {
+	if got := s.state.Worker(worker).Assigned(); got != want {
 		s.t.Errorf("%s has %d attempts, want %d", worker, got, want)
 	}
 }
@@ -51,21 +51,21 @@ func TestOwnSlotsAreBesideTheOrdinaryOnes(t *testing.T) {
 	s := newSlotFarm(t)
 	s.call("slow-", 9)
 	s.wantAssigned("n1", 3)
-	if got, want := s.WaitsFor(s.Task("slow-3")), "a slot of its deployment, all are busy (--slots 3)"; got != want {
+	if got, want := s.state.WaitsFor(s.state.Task("slow-3")), "a slot of its deployment, all are busy (--slots 3)"; got != want {
 		t.Errorf("the call waits for %q, want %q", got, want)
 	}
 	whole := methodCall("whole", "slow-whole", "A.Pay", "")
 	whole.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
 	s.want(OK, s.admin, whole)
 	s.wantState("whole", Running)
-	if _, slots := s.Task("whole").OwnSlots(); slots != 0 {
+	if _, slots := s.state.Task("whole").OwnSlots(); slots != 0 {
 		t.Error("a call with resources has no ordinary slot")
 	}
 	s.report("slow-0", Complete{Status: Success, Duration: second})
 	s.wantState("slow-3", Running)
 	s.wantState("slow-4", Queued)
 	s.want(OK, "", &Return{Worker: "n1", Incarnation: 1, Attempts: []AttemptRef{{"slow-1", 1}}})
-	if got := s.Worker("n1").Average; got != initialAverage {
+	if got := s.state.Worker("n1").Average; got != initialAverage {
 		t.Errorf("the calls have changed the average of the ordinary slots to %d", got)
 	}
 	s.addWorker("n2")
@@ -92,7 +92,7 @@ func TestNewVersionChangesTheSlots(t *testing.T) {
 	s.wantAssigned("n1", 5)
 	s.report("slow-0", Complete{Status: Success, Duration: second})
 	s.want(OK, s.admin, withSlots("slow-*", 2, 0))
-	if w := s.Worker("n1"); w.Busy() != 1 || len(w.averages) > 0 {
+	if w := s.state.Worker("n1"); w.Busy() != 1 || len(w.averages) > 0 {
 		t.Errorf("the worker has %d busy slots and the averages %v", w.Busy(), w.averages)
 	}
 	both := withSlots("slow-*", 3, 5)
@@ -126,7 +126,7 @@ func TestLostWorkerCountsAgainstCallsInOwnSlots(t *testing.T) {
 	s.call("quick-", 2)
 	s.want(OK, "", &WorkerLost{Worker: "n1", Incarnation: 1, Guess: true})
 	for id, want := range map[string]uint32{"slow-2": 1, "quick-0": 1, "quick-1": 0} {
-		if got := s.Task(id).Losses; got != want {
+		if got := s.state.Task(id).Losses; got != want {
 			t.Errorf("%s has %d losses, want %d", id, got, want)
 		}
 	}
@@ -136,7 +136,7 @@ func TestSlotHolders(t *testing.T) {
 	s := newSlotFarm(t)
 	want := func(after int64, n int) {
 		t.Helper()
-		if got := s.Worker("n1").SlotHolders(s.Clock + after); len(got) != n {
+		if got := s.state.Worker("n1").SlotHolders(s.state.Clock + after); len(got) != n {
 			t.Errorf("%d deployments hold slots, want %d", len(got), n)
 		}
 	}
@@ -154,9 +154,9 @@ func TestSlotHolders(t *testing.T) {
 func (s slotFarm) randomStep(random *rand.Rand, id string) (c Command, by string) {
 	prefix := []string{"slow-", "quick-"}[random.IntN(2)]
 	name := fmt.Sprint(prefix, random.IntN(12))
-	switch head, step := s.Head(name), random.IntN(40); {
+	switch head, step := s.state.Head(name), random.IntN(40); {
 	case step == 0:
-		d := s.DeploymentOf(name)
+		d := s.state.DeploymentOf(name)
 		return withSlots(d.Pattern, d.Version, (d.Slots+1)%4), s.admin
 	case step < 3:
 		return &Submit{ID: id, Namespace: name, Kind: Run}, s.admin
@@ -175,8 +175,8 @@ func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
 	running.addWorker("n2")
 	loaded.addWorker("n2")
 	describe := func(s slotFarm) (b []byte) {
-		for _, w := range s.Workers() {
-			b = fmt.Appendln(b, w.averages, w.place.Load(), w.place.LoadIn(s.DeploymentOf("slow-").pool))
+		for _, w := range s.state.Workers() {
+			b = fmt.Appendln(b, w.averages, w.place.Load(), w.place.LoadIn(s.state.DeploymentOf("slow-").pool))
 			for _, x := range w.assigned() {
 				b = fmt.Append(b, x.ID, " ")
 			}
@@ -190,7 +190,7 @@ func TestLoadedStateFillsOwnSlotsAlike(t *testing.T) {
 			by = loaded.admin
 		}
 		loaded.want(OK, by, c)
-		loaded.State = mustLoad(loaded.settled())
+		loaded.state = mustLoad(loaded.state.settled())
 		if got, want := describe(loaded), describe(running); !bytes.Equal(got, want) {
 			t.Fatalf("after step %d the loaded state has\n%s\nwant\n%s", i, got, want)
 		}

@@ -59,15 +59,15 @@ func (s *bank) deployer(name string, lifetime int64, queue string) string {
 // has failed, or OK.
 func (s *bank) report(id string, c Complete) Code {
 	s.t.Helper()
-	s.State = mustLoad(s.settled())
-	x := s.Task(id)
+	s.state = mustLoad(s.state.settled())
+	x := s.state.Task(id)
 	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, "n1", 1, x.Epoch
-	c.BaseVersion = s.namespaces.get(x.Namespace).Version
+	c.BaseVersion = s.state.namespaces.get(x.Namespace).Version
 	s.want(OK, "", &c)
-	if err := s.CheckRecords(func() error { return nil }); err != nil {
+	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
 		s.t.Error(err)
 	}
-	if code, _ := s.Task(id).Refusal(); code != 0 {
+	if code, _ := s.state.Task(id).Refusal(); code != 0 {
 		return code
 	}
 	return OK
@@ -80,14 +80,14 @@ func (s *bank) send(parent string, messages ...*Submit) Code {
 
 func (s *bank) wantProgram(id, program string) {
 	s.t.Helper()
-	if got := s.AttachmentsOf(s.Task(id)); got == nil || !isSameProgram(got.Program, programOf(program).Program) {
+	if got := s.state.AttachmentsOf(s.state.Task(id)); got == nil || !isSameProgram(got.Program, programOf(program).Program) {
 		s.t.Errorf("task %s does not run %s", id, program)
 	}
 }
 
 func (s *bank) wantState(id string, state TaskState) {
 	s.t.Helper()
-	if got := s.Task(id).State; got != state {
+	if got := s.state.Task(id).State; got != state {
 		s.t.Errorf("task %s is %v, want %v", id, got, state)
 	}
 }
@@ -128,7 +128,7 @@ func TestCallNeedsOnlyItsNamespace(t *testing.T) {
 	s.want(Conflict, s.web, granted)
 
 	s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", "v1"))
-	if got := s.Task("pay").Requester(); got != s.ci {
+	if got := s.state.Task("pay").Requester(); got != s.ci {
 		t.Errorf("the worker runs the call for %q, want %q", got, s.ci)
 	}
 	if code := s.send("pay", methodCall("in", "acct-2", "A.Pay", ""), methodCall("out", "log", "A.Pay", "")); code != OK {
@@ -195,7 +195,7 @@ func (s *bank) wantMessageToLog() {
 func TestDeploymentKeepsItsExpiredToken(t *testing.T) {
 	s := newBank(t)
 	s.want(OK, s.deployer("brief", second, "*"), deployCommand("acct-*", "v2", 1, "A.Pay"))
-	s.Advance(s.Clock + 2*ExpiredTokenRetention)
+	s.state.Advance(s.state.Clock + 2*ExpiredTokenRetention)
 	s.deployer("next", 0, "*") // a new token removes the outdated ones
 	s.wantMessageToLog()
 }
@@ -225,7 +225,7 @@ func TestHandOverOfACallingToken(t *testing.T) {
 func TestOnlyTheErrorOfAnImmediateCallIsAnAnswer(t *testing.T) {
 	s := newBank(t)
 	dated := methodCall("dated", "acct-3", "A.Tick", "")
-	dated.Options.At = s.Today() + 3600*second
+	dated.Options.At = s.state.Today() + 3600*second
 	s.want(OK, s.admin, methodCall("sender", "acct-1", "A.Pay", ""))
 	s.send("sender", methodCall("message", "acct-1", "A.Pay", ""))
 	s.want(OK, s.admin, timer("delayed", "acct-2"))
@@ -233,10 +233,10 @@ func TestOnlyTheErrorOfAnImmediateCallIsAnAnswer(t *testing.T) {
 	s.want(OK, s.admin, methodCall("immediate", "acct-4", "A.Pay", ""))
 	s.want(OK, s.admin, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "acct-5", "A.Tick", "")})
 	s.want(OK, s.admin, &ChangeSchedule{Name: "fee", Change: RunNow, ID: "1"})
-	s.Advance(s.Clock + 3600*second)
+	s.state.Advance(s.state.Clock + 3600*second)
 	for _, id := range []string{"message", "delayed", "dated", "immediate", RunID("fee", "1")} {
 		s.report(id, Complete{Status: Failure, Cause: kinds.ReturnedError + ": no money"})
-		if parked := s.Task(id).parked(); parked != (id != "immediate") {
+		if parked := s.state.Task(id).parked(); parked != (id != "immediate") {
 			t.Errorf("task %s is parked: %v", id, parked)
 		}
 	}
@@ -248,7 +248,7 @@ func TestMessageToUnknownMethodFailsItsSender(t *testing.T) {
 	if code := s.send("pay", methodCall("lost", "acct-2", "A.Pax", "")); code != NotFound {
 		t.Errorf("the sender has ended with %v, want %v", code, NotFound)
 	}
-	if s.Namespace("acct-1") != nil {
+	if s.state.Namespace("acct-1") != nil {
 		t.Error("the sender has changed its namespace")
 	}
 }
@@ -260,10 +260,10 @@ func TestEarlierWorkRunsTheDeployedCode(t *testing.T) {
 	s.send("first", timer("timer", "old-1"), methodCall("failed", "old-2", "A.Pay", ""), methodCall("running", "old-4", "A.Pay", ""))
 	s.report("failed", Complete{Status: Permanent})
 	s.want(OK, s.admin, methodCall("newer", "old-1", "A.Pay", "v2"))
-	if got := s.OtherCode(s.Task("newer")); got != "timer" {
+	if got := s.state.OtherCode(s.state.Task("newer")); got != "timer" {
 		t.Errorf("the message with other code is %q, want the timer", got)
 	}
-	before := *s.Task("running")
+	before := *s.state.Task("running")
 
 	deploy := deployCommand("old-*", "v2", 0, "A.Pay", "A.Tick")
 	deploy.Deployment.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
@@ -274,7 +274,7 @@ func TestEarlierWorkRunsTheDeployedCode(t *testing.T) {
 	s.want(OK, s.admin, &ChangeSchedule{Name: "fee", Change: RunNow, ID: "1"})
 	for _, id := range []string{"timer", "failed", "running", RunID("fee", "1")} {
 		s.wantProgram(id, "v2")
-		if r := s.Task(id).Requirements(); r == nil || r.CPUs != 1 {
+		if r := s.state.Task(id).Requirements(); r == nil || r.CPUs != 1 {
 			t.Errorf("task %s asks for %v, want the CPU of the deployment", id, r)
 		}
 	}
@@ -300,8 +300,8 @@ func TestDeployDoesNotStrandWaitingCalls(t *testing.T) {
 	s.want(OK, s.ci, &RemoveDeployment{Pattern: "acct-*", Force: true})
 	s.wantState("timer", Cancelled)
 	s.want(NotFound, s.web, &Retry{ID: "timer"})
-	if s.blobs.files.bytes != 0 {
-		t.Errorf("the farm still holds %d bytes of programs", s.blobs.files.bytes)
+	if s.state.blobs.files.bytes != 0 {
+		t.Errorf("the farm still holds %d bytes of programs", s.state.blobs.files.bytes)
 	}
 }
 
@@ -310,15 +310,15 @@ func TestDeploymentKeepsItsLastVersions(t *testing.T) {
 	for base := uint64(1); base < 300; base++ { // beyond the numbers of one byte
 		s.want(OK, s.ci, deployCommand("acct-*", fmt.Sprint("v", base%2*2), base, "A.Pay"))
 	}
-	s.State = mustLoad(s.settled())
-	kept := s.Versions("acct-*")
+	s.state = mustLoad(s.state.settled())
+	kept := s.state.Versions("acct-*")
 	if len(kept) != keptVersions || kept[0].Version != 291 {
 		t.Errorf("%d versions from %d are kept", len(kept), kept[0].Version)
 	}
-	if got := s.DeploymentOf("acct-1").Version; got != 300 {
+	if got := s.state.DeploymentOf("acct-1").Version; got != 300 {
 		t.Errorf("the present version is %d", got)
 	}
-	if got := s.blobs.files.references(valueID(manifestOf("v1"))); got != 0 {
+	if got := s.state.blobs.files.references(valueID(manifestOf("v1"))); got != 0 {
 		t.Errorf("the first program has %d references", got)
 	}
 }
@@ -335,7 +335,7 @@ func TestRemovedNamespaceEndsItsTimers(t *testing.T) {
 	for id, state := range map[string]TaskState{"close": Succeeded, "own": Cancelled, "again": Cancelled, "foreign": Queued, "rest": Running} {
 		s.wantState(id, state)
 	}
-	if s.namespaces.get("acct-1").Exists() {
+	if s.state.namespaces.get("acct-1").Exists() {
 		t.Error("the namespace still exists")
 	}
 }

@@ -14,7 +14,7 @@ func TestFullDisks(t *testing.T) {
 		return &Submit{ID: id, Namespace: "n", Kind: Patch, Body: c.Encode()}
 	}
 	s.do(set("set", "12345678"))
-	s.workers.measure(s.Worker("w"), hour) // so that no task is assigned in advance
+	s.state.workers.measure(s.state.Worker("w"), hour) // so that no task is assigned in advance
 	s.submit("runs", "", Timing{})
 	s.submit("waits", "", Timing{})
 	s.wantState("runs", Running)
@@ -26,24 +26,24 @@ func TestFullDisks(t *testing.T) {
 		&Submit{ID: "new", Kind: Run}, set("larger", strings.Repeat("1", 100)), &Submit{ID: "fork", Namespace: "m", Kind: Fork, Body: ForkBody("n")},
 		&OpenJob{ID: "job"}, &Upload{Bytes: []byte("part")},
 	} {
-		if r := s.Step(c); r.Code != Limit || !strings.Contains(r.Detail, reason) {
+		if r := s.state.Step(c); r.Code != Limit || !strings.Contains(r.Detail, reason) {
 			t.Errorf("%T: %v %s", c, r.Code, r.Detail)
 		}
 	}
-	if r := s.Step(&Submit{ID: "runs", Kind: Run}); r.Code != Duplicate {
+	if r := s.state.Step(&Submit{ID: "runs", Kind: Run}); r.Code != Duplicate {
 		t.Errorf("a repeated request: %v", r)
 	}
 	s.end("runs", Success)
 	s.wantState("runs", Succeeded)
 	s.wantState("waits", Queued)
-	if w := s.WaitsFor(s.Task("waits")); !strings.Contains(w, reason) {
+	if w := s.state.WaitsFor(s.state.Task("waits")); !strings.Contains(w, reason) {
 		t.Errorf("it waits for %q", w)
 	}
 	s.do(set("smaller", "1"))
 	s.wantState("smaller", Succeeded)
 	s.do(&Submit{ID: "drop", Namespace: "n", Kind: Drop})
 	s.wantState("drop", Succeeded)
-	if s.Namespace("n") != nil {
+	if s.state.Namespace("n") != nil {
 		t.Error("the namespace is there")
 	}
 

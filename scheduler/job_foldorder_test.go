@@ -28,7 +28,7 @@ func (s *scene) orderedJob(tasks int, count uint64) (ids []string) {
 // folded.
 func (s *scene) runFolds() (order []string) {
 	s.t.Helper()
-	for n := s.namespaces.get("f"); n != nil && len(n.tasks) > 0; {
+	for n := s.state.namespaces.get("f"); n != nil && len(n.tasks) > 0; {
 		t := n.tasks[0]
 		s.end(t.ID, Success)
 		order = append(order, t.FoldOf)
@@ -64,10 +64,10 @@ func TestFoldsFollowTheInputs(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("seed %d: folded in the order %v", seed, got)
 		}
-		if j := s.Job("j"); j.Finished == 0 || j.Folded != uint64(len(want)) || j.Waiting != 0 {
+		if j := s.state.Job("j"); j.Finished == 0 || j.Folded != uint64(len(want)) || j.Waiting != 0 {
 			t.Fatalf("seed %d: %+v", seed, j)
 		}
-		if err := checkOrdered(s.State); err != nil {
+		if err := checkOrdered(s.state); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,13 +86,13 @@ func TestManyFoldsWaitForOne(t *testing.T) {
 	}
 	s.end(ids[0], Success)
 	var got []string
-	for entries := 0; s.Job("j").Finished == 0; entries++ {
-		if n := s.namespaces.get("f"); n != nil && len(n.tasks) > MaxFoldsAhead || entries > 2000 {
+	for entries := 0; s.state.Job("j").Finished == 0; entries++ {
+		if n := s.state.namespaces.get("f"); n != nil && len(n.tasks) > MaxFoldsAhead || entries > 2000 {
 			t.Fatalf("after %d entries: %+v", entries, n)
 		}
 		s.reload()
 		got = append(got, s.runFolds()...)
-		if at := s.NextDeadline(); len(s.folding) > 0 && at > s.Clock {
+		if at := s.state.NextDeadline(); len(s.state.folding) > 0 && at > s.state.Clock {
 			t.Fatalf("nobody goes on before %d", at)
 		}
 		s.wait(1)
@@ -116,7 +116,7 @@ func TestRetriedInputsAreFoldedLast(t *testing.T) {
 	if got, want := s.runFolds(), []string{ids[0], ids[2], ids[3], ids[1] + "/r1"}; !slices.Equal(got, want) {
 		t.Errorf("folded in the order %v, not %v", got, want)
 	}
-	if j := s.Job("j"); j.Finished == 0 || j.Failed != 0 {
+	if j := s.state.Job("j"); j.Finished == 0 || j.Failed != 0 {
 		t.Errorf("%+v", j)
 	}
 }
@@ -130,11 +130,11 @@ func TestCancelledJobOwesWhatWaited(t *testing.T) {
 	s.do(&CancelJob{ID: "j"})
 	s.end(ids[0], Stopped)
 	s.end(ids[3], Stopped)
-	if err := checkOrdered(s.State); err != nil || s.Job("j").Finished == 0 {
-		t.Fatalf("%v, %+v", err, s.Job("j"))
+	if err := checkOrdered(s.state); err != nil || s.state.Job("j").Finished == 0 {
+		t.Fatalf("%v, %+v", err, s.state.Job("j"))
 	}
 	s.reload()
-	for _, u := range s.Unfinished("j", 0, 10) {
+	for _, u := range s.state.Unfinished("j", 0, 10) {
 		c := &Replace{Job: "j", Round: 1, Task: u.Task, Last: true}
 		if !u.Owed {
 			c.Items = []Replacement{{ID: u.Task + "/r1"}}
@@ -168,10 +168,10 @@ func TestWaitingResultsDoNotExpire(t *testing.T) {
 		t.Errorf("folded %v", got)
 	}
 	s.wait(2 * neededExtension)
-	if s.Task(ids[2]) != nil {
+	if s.state.Task(ids[2]) != nil {
 		t.Error("a result that was folded long ago is still kept")
 	}
-	if err := checkRetained(s.State); err != nil {
+	if err := checkRetained(s.state); err != nil {
 		t.Error(err)
 	}
 }

@@ -106,7 +106,7 @@ func TestReusedResultCountsItsDiscardedFiles(t *testing.T) {
 	s.submit(s.alice, "a", "", nil)
 	s.end("a", Complete{Status: Success, InputsDone: 1, Discarded: DiscardedFiles{Count: 3}})
 	s.submit(s.alice, "b", "a", nil)
-	if got := s.Job("b").Discarded; got != (DiscardedFiles{Count: 3}) {
+	if got := s.state.Job("b").Discarded; got != (DiscardedFiles{Count: 3}) {
 		t.Errorf("the second job has discarded %+v", got)
 	}
 }

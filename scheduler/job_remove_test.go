@@ -71,17 +71,17 @@ func TestRemovalNeedsTheRightsOfCancelling(t *testing.T) {
 func TestPaceIgnoresWaits(t *testing.T) {
 	for level, want := range map[uint64]Pace{3: {}, pacedJobs: {Inputs: 4, Time: 4 * second, until: 1002 * second}} {
 		l := newLab(t, level, 2)
-		start := l.Clock
+		start := l.state.Clock
 		l.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
 		l.submit("a", 4, TaskOptions{})
 		for _, at := range []int64{start + 100*second, 1000 * second} {
-			l.Advance(at)
+			l.state.Advance(at)
 			l.do(&SetQueue{Name: DefaultQueue, Paused: new(false)})
 			l.do(&SetQueue{Name: DefaultQueue, Paused: new(true)})
-			l.Advance(at + 2*second)
+			l.state.Advance(at + 2*second)
 			l.finish(2)
 		}
-		if got := mustLoad(l.settled()).Job("a").Pace; got != want {
+		if got := mustLoad(l.state.settled()).Job("a").Pace; got != want {
 			t.Errorf("level %d: the pace is %+v, want %+v", level, got, want)
 		}
 	}

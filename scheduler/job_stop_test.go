@@ -54,32 +54,32 @@ func (s *scene) report(t *TaskRecord, bad map[uint64]bool) {
 // runMap submits and ends tasks in a random order until nothing is left. It returns the first inputs of the folded tasks.
 func (s *scene) runMap(rnd *rand.Rand, waiting []*Submit, inputs uint64, bad map[uint64]bool) (folded []uint64) {
 	s.t.Helper()
-	for len(waiting) > 0 || len(s.tasks) > 0 {
-		running := s.live.where(func(t *TaskRecord) bool { return t.State == Running && t.FoldOf == "" })
+	for len(waiting) > 0 || len(s.state.tasks) > 0 {
+		running := s.state.live.where(func(t *TaskRecord) bool { return t.State == Running && t.FoldOf == "" })
 		switch step := rnd.IntN(8); {
 		case step < 3 && len(waiting) > 0:
 			i := rnd.IntN(min(len(waiting), 3))
-			if r := s.Step(waiting[i]); r.Code != OK && !r.JobStopped {
+			if r := s.state.Step(waiting[i]); r.Code != OK && !r.JobStopped {
 				s.t.Fatalf("%s: %+v", waiting[i].ID, r)
 			}
 			waiting = slices.Delete(waiting, i, i+1)
 			if len(waiting) == 0 {
-				s.Step(&SealJob{ID: "j", Inputs: inputs})
+				s.state.Step(&SealJob{ID: "j", Inputs: inputs})
 			}
 		case step < 6 && len(running) > 0:
 			s.report(running[rnd.IntN(len(running))], bad)
 		case step == 6:
 			for _, id := range s.runFolds() {
-				folded = append(folded, s.Task(id).InputSpan().First)
+				folded = append(folded, s.state.Task(id).InputSpan().First)
 			}
 		case rnd.IntN(4) == 0:
 			s.reload()
 		}
-		if err := checkJobs(s.State); err != nil {
+		if err := checkJobs(s.state); err != nil {
 			s.t.Fatal(err)
 		}
-		j := s.Job("j")
-		if late := s.live.where(func(t *TaskRecord) bool { return j.cutsOff(t) && !t.Cancelling }); len(late) > 0 {
+		j := s.state.Job("j")
+		if late := s.state.live.where(func(t *TaskRecord) bool { return j.cutsOff(t) && !t.Cancelling }); len(late) > 0 {
 			s.t.Fatalf("task %s goes on after the stop %+v", late[0].ID, j.Stop)
 		}
 	}
@@ -89,11 +89,11 @@ func (s *scene) runMap(rnd *rand.Rand, waiting []*Submit, inputs uint64, bad map
 // resumeMap takes the steps of the retry of a cancelled job, as the leader does. Each failed task has one input.
 func (s *scene) resumeMap() {
 	s.t.Helper()
-	round := s.Job("j").Round + 1
+	round := s.state.Job("j").Round + 1
 	s.do(&Replace{Job: "j", Round: round})
-	for _, u := range s.Unfinished("j", 0, 1000) {
+	for _, u := range s.state.Unfinished("j", 0, 1000) {
 		c := &Replace{Job: "j", Round: round, Task: u.Task, Last: true}
-		if s.Task(u.Task).State == Failed {
+		if s.state.Task(u.Task).State == Failed {
 			base, _, _ := strings.Cut(u.Task, "/")
 			c.Items = []Replacement{{ID: fmt.Sprintf("%s/r%d", base, round)}}
 		}
@@ -131,11 +131,11 @@ func TestStopIsTheSameInEveryOrder(t *testing.T) {
 		}
 		s := newMapScene(t, 1+rnd.Uint32N(8), open, uint32(limit))
 		check := func(when string, folded []uint64) {
-			j := s.Job("j")
+			j := s.state.Job("j")
 			if j.Finished == 0 || j.Stop != want || j.Cancelled != want.Reached || !slices.Equal(folded, wantFolded) {
 				t.Fatalf("seed %d, %s: folded %v of %+v; want %v and %+v", seed, when, folded, j, wantFolded, want)
 			}
-			for key := range s.settled() {
+			for key := range s.state.settled() {
 				if strings.HasPrefix(key, "x/") || strings.HasPrefix(key, "o/") {
 					t.Fatalf("seed %d, %s: the record %q is left", seed, when, key)
 				}
@@ -147,14 +147,14 @@ func TestStopIsTheSameInEveryOrder(t *testing.T) {
 			continue
 		}
 		missing := func() []*Submit {
-			return slices.DeleteFunc(slices.Clone(all), func(c *Submit) bool { return s.Task(c.ID) != nil })
+			return slices.DeleteFunc(slices.Clone(all), func(c *Submit) bool { return s.state.Task(c.ID) != nil })
 		}
 		s.resumeMap()
 		check("after a retry", append(folded, s.runMap(rnd, missing(), inputs, bad)...))
 		s.resumeMap()
-		s.Step(&SealJob{ID: "j", Inputs: inputs})
+		s.state.Step(&SealJob{ID: "j", Inputs: inputs})
 		folded = append(folded, s.runMap(rnd, missing(), inputs, nil)...)
-		if j := s.Job("j"); j.Finished == 0 || j.Cancelled || j.Done != inputs || folds && uint64(len(folded)) != inputs {
+		if j := s.state.Job("j"); j.Finished == 0 || j.Cancelled || j.Done != inputs || folds && uint64(len(folded)) != inputs {
 			t.Fatalf("seed %d: without failures, folded %v of %+v", seed, folded, j)
 		}
 	}
@@ -168,18 +168,18 @@ func TestStopCancelsManyTasksInSteps(t *testing.T) {
 	}
 	s.end("j.0", Permanent)
 	s.reload()
-	if j := s.Job("j"); s.Task(fmt.Sprint("j.", maxSwept)).State != Cancelled || s.Task(fmt.Sprint("j.", tasks-1)).State.Final() || s.NextDeadline() != s.Clock {
-		t.Fatalf("after the first step: %+v, next at %d", j, s.NextDeadline())
+	if j := s.state.Job("j"); s.state.Task(fmt.Sprint("j.", maxSwept)).State != Cancelled || s.state.Task(fmt.Sprint("j.", tasks-1)).State.Final() || s.state.NextDeadline() != s.state.Clock {
+		t.Fatalf("after the first step: %+v, next at %d", j, s.state.NextDeadline())
 	}
 	s.wait(1)
-	for _, x := range s.live.where(func(x *TaskRecord) bool { return x.Cancelling }) {
+	for _, x := range s.state.live.where(func(x *TaskRecord) bool { return x.Cancelling }) {
 		s.end(x.ID, Stopped)
 	}
-	if j := s.Job("j"); j.Finished == 0 || j.CancelledTasks != tasks-1 || j.AtCancel != EndMissing || s.NextDeadline() != 0 {
-		t.Fatalf("after the second step: %+v, next at %d", j, s.NextDeadline())
+	if j := s.state.Job("j"); j.Finished == 0 || j.CancelledTasks != tasks-1 || j.AtCancel != EndMissing || s.state.NextDeadline() != 0 {
+		t.Fatalf("after the second step: %+v, next at %d", j, s.state.NextDeadline())
 	}
-	s.Step(&SealJob{ID: "j", Inputs: tasks})
-	if j := s.Job("j"); j.LacksEnd() {
+	s.state.Step(&SealJob{ID: "j", Inputs: tasks})
+	if j := s.state.Job("j"); j.LacksEnd() {
 		t.Errorf("after the late end of the input: %+v", j)
 	}
 }
@@ -194,7 +194,7 @@ func TestStopCancelsJoinedTasks(t *testing.T) {
 	s.do(&Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, InputsDone: 1, Submits: []*Submit{{ID: "j.0/1", Job: "j", Kind: Run}}})
 	s.wantState("j.0", Succeeded)
 	s.wantState("j.0/1", Cancelled)
-	if j := s.Job("j"); j.Finished == 0 || !j.Cancelled || j.Stop.At != 1 {
+	if j := s.state.Job("j"); j.Finished == 0 || !j.Cancelled || j.Stop.At != 1 {
 		t.Errorf("%+v", j)
 	}
 }
@@ -210,11 +210,11 @@ func TestChangedLimitOfFailures(t *testing.T) {
 	s.end("j.2", Stopped)
 	s.do(&Retry{ID: "j.0"})
 	s.do(&LimitFailures{"j", 1})
-	if j := s.Job("j"); !j.Stop.Reached || j.Stop.At != 2 || !s.Task("j.4").Cancelling || s.Task("j.1").Cancelling {
+	if j := s.state.Job("j"); !j.Stop.Reached || j.Stop.At != 2 || !s.state.Task("j.4").Cancelling || s.state.Task("j.1").Cancelling {
 		t.Errorf("with a lower limit: %+v", j)
 	}
 	s.do(&CancelJob{ID: "j"})
-	if j := s.Job("j"); j.Stop != (Stop{After: 1}) {
+	if j := s.state.Job("j"); j.Stop != (Stop{After: 1}) {
 		t.Errorf("after a cancellation: %+v", j)
 	}
 	s.refused(&LimitFailures{"j", MaxStopAfter + 1}, Invalid, "too high")
@@ -231,7 +231,7 @@ func TestReceivedInputs(t *testing.T) {
 	}
 	s.wait(2 * second)
 	s.reload()
-	if j := s.Job("j"); s.Task("j.0") != nil || !j.KnowsInputs() || !reflect.DeepEqual(j.Received, Spans{{0, 6}, {8, 2}}) {
+	if j := s.state.Job("j"); s.state.Task("j.0") != nil || !j.KnowsInputs() || !reflect.DeepEqual(j.Received, Spans{{0, 6}, {8, 2}}) {
 		t.Fatalf("%+v", j)
 	}
 	s.refused(mapTask(0, 2), Conflict, "already received")
@@ -240,7 +240,7 @@ func TestReceivedInputs(t *testing.T) {
 	for i := range uint64(MaxReceivedSpans) {
 		s.do(mapTask(20+2*i, 1))
 	}
-	if j := s.Job("j"); j.KnowsInputs() || len(j.Received) != MaxReceivedSpans {
+	if j := s.state.Job("j"); j.KnowsInputs() || len(j.Received) != MaxReceivedSpans {
 		t.Errorf("with too many gaps, the job has %d ranges", len(j.Received))
 	}
 }
@@ -253,7 +253,7 @@ func beginFold(t *testing.T, level uint64, ordered bool) *scene {
 	s.do(&OpenJob{ID: "j", Fold: "f", Ordered: ordered})
 	for i := range uint64(2) {
 		s.do(mapTask(i, 1))
-		s.report(s.Task(fmt.Sprint("j.", i)), nil)
+		s.report(s.state.Task(fmt.Sprint("j.", i)), nil)
 	}
 	s.do(&SealJob{ID: "j", Inputs: 2})
 	s.reload()
@@ -269,18 +269,18 @@ func TestFoldWaitsForItsBeginning(t *testing.T) {
 			}
 			s.end("j.begin", end)
 			if end != Success {
-				if j := s.Job("j"); !j.Cancelled || j.Finished == 0 || j.Folds > 0 || (j.Begin == BeginFailed) != (end == Permanent) {
+				if j := s.state.Job("j"); !j.Cancelled || j.Finished == 0 || j.Folds > 0 || (j.Begin == BeginFailed) != (end == Permanent) {
 					t.Fatalf("ordered %v, status %d: %+v", ordered, end, j)
 				}
 				s.resumeMap()
 				s.reload()
-				if len(s.tasks) != 1 {
-					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, len(s.tasks))
+				if len(s.state.tasks) != 1 {
+					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, len(s.state.tasks))
 				}
 				s.end("j.begin", Success)
 			}
 			folded := s.runFolds()
-			if j := s.Job("j"); !slices.Equal(folded, []string{"j.0", "j.1"}) || j.Finished == 0 || j.Cancelled || j.FirstError != "" {
+			if j := s.state.Job("j"); !slices.Equal(folded, []string{"j.0", "j.1"}) || j.Finished == 0 || j.Cancelled || j.FirstError != "" {
 				t.Errorf("ordered %v, status %d: folded %v of %+v", ordered, end, folded, j)
 			}
 		}
@@ -290,7 +290,7 @@ func TestFoldWaitsForItsBeginning(t *testing.T) {
 func TestJobRulesNeedTheirLevel(t *testing.T) {
 	s := beginFold(t, JobRules-1, true)
 	s.refused(&LimitFailures{"j", 1}, Invalid, "feature level 4")
-	if j := s.Job("j"); j.Begin != BeginDone || j.Received != nil || j.foldTasks() != 2 {
+	if j := s.state.Job("j"); j.Begin != BeginDone || j.Received != nil || j.foldTasks() != 2 {
 		t.Errorf("%+v", j)
 	}
 	s.do(&RaiseLevel{Level: JobRules})

@@ -13,7 +13,7 @@ import (
 
 // lab is a farm with several users, whose tasks end in the order of their start.
 type lab struct {
-	*State
+	state   *State
 	t       *testing.T
 	tokens  map[string]string
 	running []string
@@ -25,8 +25,8 @@ func newLab(t *testing.T, level uint64, slots uint32) *lab {
 	for _, name := range []string{"a", "b", "c"} {
 		l.tokens[name] = s.create(adminGrant(name, Fingerprint{}), 0)
 	}
-	l.State = s.State
-	l.Level = level
+	l.state = s.state
+	l.state.Level = level
 	l.do(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots, Offer: Offer{Amounts: resources.Amounts{CPUs: slots}}})
 	l.do(&Submit{ID: "slow", Kind: Run}) // afterwards the worker gets no tasks in advance
 	l.finish(1)
@@ -36,17 +36,17 @@ func newLab(t *testing.T, level uint64, slots uint32) *lab {
 // do applies a command to the state, and to a copy that has just been loaded. Both must start the same tasks.
 func (l *lab) do(c Command) {
 	l.t.Helper()
-	loaded := mustLoad(l.settled())
-	l.Effects()
-	if r := l.Step(c); r.Code != OK || loaded.Step(c) != r {
+	loaded := mustLoad(l.state.settled())
+	l.state.Effects()
+	if r := l.state.Step(c); r.Code != OK || loaded.Step(c) != r {
 		l.t.Fatalf("%+v: %+v", c, r)
 	}
-	for _, e := range l.effects {
+	for _, e := range l.state.effects {
 		if e.Kind == Assigned {
 			l.running = append(l.running, e.Task.ID)
 		}
 	}
-	if got, want := loaded.take(), l.take(); !slices.Equal(got, want) {
+	if got, want := loaded.take(), l.state.take(); !slices.Equal(got, want) {
 		l.t.Fatalf("%+v: effects %q, after loading %q", c, want, got)
 	}
 }
@@ -65,7 +65,7 @@ func (l *lab) submit(job string, n int, o TaskOptions) {
 func (l *lab) finish(n int) (users string) {
 	l.t.Helper()
 	for ; n > 0 && len(l.running) > 0; n-- {
-		x := l.Task(takeFirst(&l.running))
+		x := l.state.Task(takeFirst(&l.running))
 		users += x.ID[:1]
 		l.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Duration: 100 * second})
 	}
@@ -95,7 +95,7 @@ func TestJobsOfTokensTakeTurns(t *testing.T) {
 		if got := l.finish(100); got != c.want {
 			t.Errorf("%s: the order is %s, want %s", c.name, got, c.want)
 		}
-		for key := range l.settled() {
+		for key := range l.state.settled() {
 			if strings.HasPrefix(key, sharePrefix) {
 				t.Errorf("%s: a turn is still stored", c.name)
 			}
@@ -159,24 +159,24 @@ func TestTurnsInRandomHistories(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
 		l := newLab(t, 3+seed%2, 1+rnd.Uint32N(4))
 		for i := range 8 {
-			o := cpus(1 + rnd.Uint32N(l.Worker("w").Slots))
+			o := cpus(1 + rnd.Uint32N(l.state.Worker("w").Slots))
 			if rnd.IntN(2) == 0 {
 				o.Requires = nil
 			}
 			o.Queue, o.Key = []string{"", "q"}[rnd.IntN(2)], []string{"", "", "k", "l"}[rnd.IntN(4)]
 			job := fmt.Sprintf("%c%d", 'a'+rnd.IntN(3), i)
 			l.submit(job, 1+rnd.IntN(6), o)
-			if l.Level >= JobLimits && rnd.IntN(3) == 0 {
+			if l.state.Level >= JobLimits && rnd.IntN(3) == 0 {
 				l.do(&LimitJob{job, 1})
 			}
-			if i == 3 && l.Level < fairTokens {
+			if i == 3 && l.state.Level < fairTokens {
 				l.do(&RaiseLevel{fairTokens})
 			}
 			l.finish(rnd.IntN(4))
 		}
 		l.finish(100)
-		if len(l.tasks) > 0 {
-			t.Fatalf("seed %d: %d tasks never start", seed, len(l.tasks))
+		if len(l.state.tasks) > 0 {
+			t.Fatalf("seed %d: %d tasks never start", seed, len(l.state.tasks))
 		}
 	}
 }

@@ -38,15 +38,15 @@ func handlerTask(id, handler string) *Submit {
 // fillWith submits copies of a task until the farm refuses one, and returns that refusal.
 func (f smallFarm) fillWith(c *Submit) Result {
 	for {
-		c.ID = fmt.Sprint("fill", f.Order)
-		if r := f.Step(c); r.Code != OK {
+		c.ID = fmt.Sprint("fill", f.state.Order)
+		if r := f.state.Step(c); r.Code != OK {
 			return r
 		}
 	}
 }
 
 // useReserve lowers the limit of a full farm, so that it is more than a quarter above it.
-func (f smallFarm) useReserve() { f.must(&SetMemory{Bytes: f.Memory().Used * 3 / 4, Node: "n1"}) }
+func (f smallFarm) useReserve() { f.must(&SetMemory{Bytes: f.state.Memory().Used * 3 / 4, Node: "n1"}) }
 
 func TestOnlyTheBacklogIsRefused(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -67,17 +67,17 @@ func TestOnlyTheBacklogIsRefused(t *testing.T) {
 				&SetQueue{Name: "keyed", KeyConcurrency: new(uint32(1))})
 			x.backlog.Kind, x.other.Kind, x.other.ID = Run, Run, "other"
 			refusal := f.fillWith(x.backlog)
-			if used := f.Memory().Used; used < shopMemory || used > shopMemory+2000 {
+			if used := f.state.Memory().Used; used < shopMemory || used > shopMemory+2000 {
 				t.Errorf("%s: the backlog has %d bytes, want the limit", name, used)
 			}
 			if level == ownBacklogs && !strings.Contains(refusal.Detail, x.named) {
 				t.Errorf("%s: the refusal does not name the backlog: %s", name, refusal.Detail)
 			}
 			f.useReserve()
-			if f.RoomFor(x.backlog) > 0 || (f.RoomFor(x.other) > 0) != (want == OK) {
-				t.Errorf("%s at level %d: there is room for %d and %d tasks", name, level, f.RoomFor(x.backlog), f.RoomFor(x.other))
+			if f.state.RoomFor(x.backlog) > 0 || (f.state.RoomFor(x.other) > 0) != (want == OK) {
+				t.Errorf("%s at level %d: there is room for %d and %d tasks", name, level, f.state.RoomFor(x.backlog), f.state.RoomFor(x.other))
 			}
-			if got := f.Step(x.other).Code; got != want {
+			if got := f.state.Step(x.other).Code; got != want {
 				t.Errorf("%s at level %d: the other task gets %s, want %s", name, level, got, want)
 			}
 		}
@@ -89,11 +89,11 @@ func TestManyBacklogsShareTheAllowance(t *testing.T) {
 	for accepted := true; accepted; {
 		accepted = false
 		for i := range 100 {
-			r := f.Step(handlerTask(fmt.Sprint("t", f.Order), fmt.Sprint("h", i)))
+			r := f.state.Step(handlerTask(fmt.Sprint("t", f.state.Order), fmt.Sprint("h", i)))
 			accepted = accepted || r.Code == OK
 		}
 	}
-	if used := f.Memory().Used; used > shopMemory+shopMemory/allowancePart {
+	if used := f.state.Memory().Used; used > shopMemory+shopMemory/allowancePart {
 		t.Errorf("the account has %d bytes", used)
 	}
 }
@@ -101,10 +101,10 @@ func TestManyBacklogsShareTheAllowance(t *testing.T) {
 func TestOutageIsABacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	options := timed(Timing{Backoff: crowdTime, BackoffMax: crowdTime})
-	for f.Step(&Submit{ID: fmt.Sprint("t", f.Order), Kind: Run, Retries: 1, Options: options}).Code == OK {
+	for f.state.Step(&Submit{ID: fmt.Sprint("t", f.state.Order), Kind: Run, Retries: 1, Options: options}).Code == OK {
 		f.report(Failure)
 	}
-	if used := f.Memory().Used; used > shopMemory+2000 {
+	if used := f.state.Memory().Used; used > shopMemory+2000 {
 		t.Errorf("the account has %d bytes, want the limit", used)
 	}
 }
@@ -114,36 +114,36 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 	const days = deepestBacklog + 3
 	f := newSmallFarm(t, shopMemory/4, 1)
 	f.fillWith(&Submit{Kind: Run, Delay: crowdTime})
-	timers := uint64(len(f.tasks))
+	timers := uint64(len(f.state.tasks))
 	f.useReserve()
 	discarded := f.work(func(x *TaskRecord) *Complete {
 		if !x.isTimer() || x.Depth == days {
 			return success(x, 0)
 		}
-		if x.Depth > 0 && f.memoryIsFull() && f.RoomFor(&Submit{Kind: Run, Delay: second}) > 0 {
+		if x.Depth > 0 && f.state.memoryIsFull() && f.state.RoomFor(&Submit{Kind: Run, Delay: second}) > 0 {
 			t.Fatal("the farm takes a further timer")
 		}
 		c := success(x, 2)
 		c.Submits[1].Delay = crowdTime
 		return c
 	})
-	if want := timers * (2*days + 1); f.Succeeded != want || discarded > 0 {
-		t.Errorf("%d tasks have succeeded and %d reports were discarded, want %d and none", f.Succeeded, discarded, want)
+	if want := timers * (2*days + 1); f.state.Succeeded != want || discarded > 0 {
+		t.Errorf("%d tasks have succeeded and %d reports were discarded, want %d and none", f.state.Succeeded, discarded, want)
 	}
 }
 
 // Each payment can start now, but leaves a mail for a dead worker.
 func TestAllowanceDoesNotFeedTheBacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	for f.Step(&Submit{ID: fmt.Sprint("pay", f.Order), Kind: Run}).Code == OK {
-		f.Advance(f.Clock + second)
-		for len(f.Assigned("w")) > 0 {
-			c := success(f.Assigned("w")[0], 0)
+	for f.state.Step(&Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: Run}).Code == OK {
+		f.state.Advance(f.state.Clock + second)
+		for len(f.state.Assigned("w")) > 0 {
+			c := success(f.state.Assigned("w")[0], 0)
 			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
 			f.must(c)
 		}
 	}
-	if used := f.Memory().Used; !f.reserveIsUsed() || used > shopMemory*13/10 {
+	if used := f.state.Memory().Used; !f.state.reserveIsUsed() || used > shopMemory*13/10 {
 		t.Errorf("the account has %d bytes, want the end of the reserve", used)
 	}
 	f.must(handlerTask("other", "search"))
@@ -156,17 +156,17 @@ func TestScheduleWaitsForMemory(t *testing.T) {
 	}
 	f.fillWith(handlerTask("", "mail"))
 	f.useReserve()
-	f.Advance(2 * crowdTime)
+	f.state.Advance(2 * crowdTime)
 	fire := func(name string) Command {
 		times := []int64{crowdTime, 2 * crowdTime}
-		return &FireSchedule{Name: name, Revision: f.Schedule(name).Revision, From: crowdTime, Times: times, Next: 3 * crowdTime}
+		return &FireSchedule{Name: name, Revision: f.state.Schedule(name).Revision, From: crowdTime, Times: times, Next: 3 * crowdTime}
 	}
 	f.must(fire("bill"))
-	if r, x := f.Step(fire("mail")), f.Schedule("mail"); !r.Full || !strings.Contains(x.Problem, "handler mail") {
+	if r, x := f.state.Step(fire("mail")), f.state.Schedule("mail"); !r.Full || !strings.Contains(x.Problem, "handler mail") {
 		t.Errorf("the schedule gets %s, and has the problem %q", r.Code, x.Problem)
 	}
 	f.must(&SetMemory{}, fire("mail"))
-	for _, x := range f.Schedules() {
+	for _, x := range f.state.Schedules() {
 		if x.Fired != 2 || x.Problem != "" {
 			t.Errorf("schedule %s has run %d times with the problem %q, want twice", x.Name, x.Fired, x.Problem)
 		}
@@ -175,12 +175,12 @@ func TestScheduleWaitsForMemory(t *testing.T) {
 
 func TestRefusalHidesForeignBacklog(t *testing.T) {
 	s := newSecuredState(t)
-	f := smallFarm{s.State, t}
+	f := smallFarm{s.state, t}
 	f.must(&RaiseLevel{NewestLevel}, &SetMemory{Bytes: shopMemory, Node: "n1"})
 	f.fillWith(&Submit{Kind: Run, Options: &TaskOptions{Queue: "acme"}})
 	for queue, want := range map[string]bool{"acme": true, "rival": false} {
 		token := s.create(Grant{Name: queue, Role: RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
-		if detail := s.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
+		if detail := s.state.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
 			t.Errorf("token %s gets: %s", queue, detail)
 		}
 	}
@@ -196,9 +196,9 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 		}
 		f.fillWith(handlerTask("", "mail"))
 		f.useReserve()
-		f.Advance(crowdTime)
+		f.state.Advance(crowdTime)
 		for step := 1; step <= steps; step++ {
-			x := f.Assigned("w")[0]
+			x := f.state.Assigned("w")[0]
 			c := success(x, 1)
 			c.Submits[0].Options = between
 			isTick := between == nil && step%3 == 0
@@ -210,7 +210,7 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 				t.Errorf("%s: step %d is %s: %q", name, step, x.State, x.Causes)
 				break
 			}
-			f.Advance(f.Clock + second)
+			f.state.Advance(f.state.Clock + second)
 		}
 	}
 }
@@ -218,10 +218,10 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 // Each delayed payment leaves a delayed mail for a dead worker, which looks like the next step of a timer.
 func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
-	for f.Step(&Submit{ID: fmt.Sprint("pay", f.Order), Kind: Run, Delay: second}).Code == OK {
-		f.Advance(f.Clock + second)
-		for len(f.Assigned("w")) > 0 {
-			c := success(f.Assigned("w")[0], 0)
+	for f.state.Step(&Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: Run, Delay: second}).Code == OK {
+		f.state.Advance(f.state.Clock + second)
+		for len(f.state.Assigned("w")) > 0 {
+			c := success(f.state.Assigned("w")[0], 0)
 			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
 			c.Submits[0].Delay = second
 			f.must(c)
@@ -234,16 +234,16 @@ func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	f.must(&Submit{ID: "first", Kind: Run})
-	for len(f.Assigned("w")) > 0 {
-		c := success(f.Assigned("w")[0], 0)
+	for len(f.state.Assigned("w")) > 0 {
+		c := success(f.state.Assigned("w")[0], 0)
 		c.Submits = []*Submit{
-			{ID: fmt.Sprint("step", f.Order), Kind: Run, Delay: second},
-			{ID: fmt.Sprint("work", f.Order), Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=1"}}},
+			{ID: fmt.Sprint("step", f.state.Order), Kind: Run, Delay: second},
+			{ID: fmt.Sprint("work", f.state.Order), Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=1"}}},
 		}
 		f.must(c)
-		f.Advance(f.Clock + second)
+		f.state.Advance(f.state.Clock + second)
 	}
-	if used := f.Memory().Used; !f.reserveIsUsed() || used > shopMemory*13/10 {
+	if used := f.state.Memory().Used; !f.state.reserveIsUsed() || used > shopMemory*13/10 {
 		t.Errorf("the account has %d bytes, want the end of the reserve", used)
 	}
 }
@@ -251,20 +251,20 @@ func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
 func TestBlockedTasksLeaveRoomForTheirWakers(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	block := func() bool {
-		r := f.Step(&Submit{ID: fmt.Sprint("t", f.Order), Kind: Run, Namespace: "n"})
+		r := f.state.Step(&Submit{ID: fmt.Sprint("t", f.state.Order), Kind: Run, Namespace: "n"})
 		if r.Code == OK {
 			f.report(Blocked)
 		}
 		return r.Code == OK
 	}
-	for f.Memory().Used < 3*f.share() {
+	for f.state.Memory().Used < 3*f.state.share() {
 		block()
 	}
 	f.fillWith(handlerTask("", "mail"))
 	f.must(&Submit{ID: "wakes", Kind: Run, Namespace: "n"})
 	f.report(Success)
 	for block() {
-		if f.reserveIsUsed() {
+		if f.state.reserveIsUsed() {
 			t.Fatal("the blocked tasks have used up the reserve")
 		}
 	}

@@ -42,8 +42,8 @@ func checkAccount(s *State) error {
 
 // smallFarm is a state with one worker and a limit of memory.
 type smallFarm struct {
-	*State
-	t *testing.T
+	state *State
+	t     *testing.T
 }
 
 func newSmallFarm(t *testing.T, limit uint64, slots uint32) smallFarm {
@@ -55,7 +55,7 @@ func newSmallFarm(t *testing.T, limit uint64, slots uint32) smallFarm {
 func (f smallFarm) must(commands ...Command) {
 	f.t.Helper()
 	for _, c := range commands {
-		if r := f.Step(c); r.Code != OK {
+		if r := f.state.Step(c); r.Code != OK {
 			f.t.Fatalf("%T: %s: %s", c, r.Code, r.Detail)
 		}
 	}
@@ -64,7 +64,7 @@ func (f smallFarm) must(commands ...Command) {
 // fill submits tasks until the farm refuses one. It returns their number, and the refusal.
 func (f smallFarm) fill() (int, Result) {
 	for n := 0; ; n++ {
-		if r := f.Step(&Submit{ID: fmt.Sprint("t", n), Kind: Run}); r.Code != OK {
+		if r := f.state.Step(&Submit{ID: fmt.Sprint("t", n), Kind: Run}); r.Code != OK {
 			return n, r
 		}
 	}
@@ -89,8 +89,8 @@ func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 	if !refusal.Full || !strings.Contains(refusal.Detail, "node n1") {
 		t.Fatalf("the refusal does not let the client wait, or lacks the node: %+v", refusal)
 	}
-	f.State = mustLoad(f.settled())
-	if room := f.Room(DefaultQueue, ""); room != 0 {
+	f.state = mustLoad(f.state.settled())
+	if room := f.state.Room(DefaultQueue, ""); room != 0 {
 		t.Errorf("the full farm has room for %d tasks", room)
 	}
 	for _, x := range []struct {
@@ -108,14 +108,14 @@ func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 		{set("b", "old"), OK},
 		{&Submit{ID: "c", Kind: Drop, Namespace: "old"}, OK},
 	} {
-		if r := f.Step(x.command); r.Code != x.want {
+		if r := f.state.Step(x.command); r.Code != x.want {
 			t.Errorf("%T %+v: %s, want %s", x.command, x.command, r.Code, x.want)
 		}
 	}
 	for range accepted {
-		f.must(success(f.Assigned("w")[0], 0))
+		f.must(success(f.state.Assigned("w")[0], 0))
 	}
-	if used := f.Memory().Used; used != 0 {
+	if used := f.state.Memory().Used; used != 0 {
 		t.Errorf("the empty farm counts %d bytes", used)
 	}
 	f.must(&Submit{ID: "more", Kind: Run})
@@ -127,20 +127,20 @@ func TestTreesFinishInFullMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 4)
 	roots, _ := f.fill()
 	reports := 0
-	for ; len(f.Assigned("w")) > 0; reports++ {
-		x := f.Assigned("w")[0]
+	for ; len(f.state.Assigned("w")) > 0; reports++ {
+		x := f.state.Assigned("w")[0]
 		subtasks := fanOut
 		if x.Depth == depth {
 			subtasks = 0
 		}
 		f.must(success(x, subtasks))
-		if f.reserveIsUsed() {
+		if f.state.reserveIsUsed() {
 			t.Fatalf("report %d has used up the reserve", reports)
 		}
 	}
 	want := roots * (1 + 3 + 9 + 27)
-	if reports != want || f.Succeeded != uint64(want) {
-		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.Succeeded, want)
+	if reports != want || f.state.Succeeded != uint64(want) {
+		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.state.Succeeded, want)
 	}
 }
 
@@ -150,12 +150,12 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 1)
 	roots, _ := f.fill()
 	postponed := 0
-	for len(f.tasks) > 0 {
-		if len(f.Assigned("w")) == 0 {
-			f.Advance(f.NextDeadline())
+	for len(f.state.tasks) > 0 {
+		if len(f.state.Assigned("w")) == 0 {
+			f.state.Advance(f.state.NextDeadline())
 			continue
 		}
-		x := f.Assigned("w")[0]
+		x := f.state.Assigned("w")[0]
 		c := success(x, 0)
 		if x.Depth == 0 {
 			c = success(x, fanOut)
@@ -167,15 +167,15 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == Queued {
 			postponed++
 		}
-		if most := roots + roots/reservePart + fanOut; len(f.tasks) > most {
-			t.Fatalf("%d tasks are live, want at most %d", len(f.tasks), most)
+		if most := roots + roots/reservePart + fanOut; len(f.state.tasks) > most {
+			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks), most)
 		}
 	}
 	if postponed == 0 {
 		t.Error("no task has waited for memory")
 	}
-	if want := uint64(roots * (1 + fanOut)); f.Succeeded != want {
-		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.Succeeded, f.Failed, want)
+	if want := uint64(roots * (1 + fanOut)); f.state.Succeeded != want {
+		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.state.Succeeded, f.state.Failed, want)
 	}
 }
 
@@ -289,18 +289,18 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
 	f.t.Helper()
 	const week = 7 * 24 * 3600 * second
-	for len(f.tasks) > 0 {
-		if f.Clock > week {
-			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.tasks), f.Memory().Used, f.Memory().Max)
+	for len(f.state.tasks) > 0 {
+		if f.state.Clock > week {
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks), f.state.Memory().Used, f.state.Memory().Max)
 		}
-		if len(f.Assigned("w")) == 0 {
-			f.Advance(f.NextDeadline())
+		if len(f.state.Assigned("w")) == 0 {
+			f.state.Advance(f.state.NextDeadline())
 			continue
 		}
-		x := f.Assigned("w")[0]
+		x := f.state.Assigned("w")[0]
 		c := report(x)
 		f.must(c)
-		f.Effects()
+		f.state.Effects()
 		if c.Status == Success && x.State == Queued {
 			discarded++
 		}
@@ -312,12 +312,12 @@ func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
 func TestBacklogFinishesAfterOutage(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
 	f.must(&Submit{ID: "shop", Kind: Run})
-	timers := success(f.Assigned("w")[0], 10) // they fill the next stage
+	timers := success(f.state.Assigned("w")[0], 10) // they fill the next stage
 	for _, timer := range timers.Submits {
 		timer.Delay = 3600 * second
 	}
 	f.must(timers)
-	for n := 0; !f.memoryIsFull(); n++ {
+	for n := 0; !f.state.memoryIsFull(); n++ {
 		f.must(&Submit{ID: fmt.Sprint("t", n), Kind: Run, Retries: 5, Options: &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}})
 	}
 	discarded := f.work(func(x *TaskRecord) *Complete {
@@ -347,8 +347,8 @@ func TestPipelineFinishesBeyondReserve(t *testing.T) {
 		}
 		return c
 	})
-	if want := uint64(roots * (1 + 4 + 8)); f.Succeeded != want {
-		t.Errorf("%d tasks have succeeded, want %d", f.Succeeded, want)
+	if want := uint64(roots * (1 + 4 + 8)); f.state.Succeeded != want {
+		t.Errorf("%d tasks have succeeded, want %d", f.state.Succeeded, want)
 	}
 }
 
@@ -357,7 +357,7 @@ func TestBacklogFinishesAboveLowerLimit(t *testing.T) {
 	f := newSmallFarm(t, 150_000, 1)
 	f.fill()
 	f.must(&SetMemory{Bytes: 100_000, Node: "n2"})
-	f.State = mustLoad(f.settled())
+	f.state = mustLoad(f.state.settled())
 	f.work(func(x *TaskRecord) *Complete { return success(x, 2*(1-int(x.Depth))) })
 }
 
@@ -365,13 +365,13 @@ func TestRunawayRecursionStopsNearReserve(t *testing.T) {
 	const limit = 1_000_000
 	f := newSmallFarm(t, limit, 1)
 	f.must(&Submit{ID: "root", Kind: Run})
-	for n := 0; len(f.Assigned("w")) > 0; n++ {
-		c := success(f.Assigned("w")[0], 3)
+	for n := 0; len(f.state.Assigned("w")) > 0; n++ {
+		c := success(f.state.Assigned("w")[0], 3)
 		for i, child := range c.Submits {
 			child.ID = fmt.Sprint(n, ".", i)
 		}
 		f.must(c)
-		if used := f.Memory().Used; used > limit*7/4 {
+		if used := f.state.Memory().Used; used > limit*7/4 {
 			t.Fatalf("the account has %d bytes after %d reports", used, n)
 		}
 	}
@@ -381,16 +381,16 @@ func TestTransactionKeepsItsOrderBeyondReserve(t *testing.T) {
 	f := newSmallFarm(t, 100_000, 1)
 	delta := Delta{Put: []Item{{Key: "x", Value: []byte("1")}}}
 	f.must(&Submit{ID: "set", Kind: Patch, Namespace: "account", Body: delta.Encode()}, &Submit{ID: "filler", Kind: Run})
-	filler := success(f.Assigned("w")[0], 170)
+	filler := success(f.state.Assigned("w")[0], 170)
 	for _, child := range filler.Submits {
 		child.Delay = 3600 * second
 	}
 	writes := &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "account", Written: true}}}}
 	f.must(&Submit{ID: "first", Kind: Run, Options: writes}, &Submit{ID: "second", Kind: Run, Namespace: "account"}, filler)
-	if !f.reserveIsUsed() {
-		t.Fatalf("the account has only %d bytes", f.Memory().Used)
+	if !f.state.reserveIsUsed() {
+		t.Fatalf("the account has only %d bytes", f.state.Memory().Used)
 	}
-	first := f.Task("first")
+	first := f.state.Task("first")
 	c := success(first, 2)
 	c.Access = &Access{}
 	f.must(c)
@@ -406,10 +406,10 @@ func TestTransactionFailsAtTwiceTheLimit(t *testing.T) {
 	f.must(&Submit{ID: "first", Kind: Run, Namespace: "own", Options: writes})
 	f.fill()
 	f.must(&SetMemory{Bytes: 40_000, Node: "n1"})
-	c := success(f.Task("first"), 2)
+	c := success(f.state.Task("first"), 2)
 	c.Access = &Access{}
 	f.must(c)
-	if code, detail := f.Task("first").Refusal(); code != Limit || !strings.Contains(detail, "no memory") {
-		t.Errorf("the transaction has the causes %q, want a lack of memory", f.Task("first").Causes)
+	if code, detail := f.state.Task("first").Refusal(); code != Limit || !strings.Contains(detail, "no memory") {
+		t.Errorf("the transaction has the causes %q, want a lack of memory", f.state.Task("first").Causes)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // newTimedBank returns a bank whose acct-1 has three timers: its own, a client's call and a cell.
 func newTimedBank(t *testing.T, level uint64) *bank {
 	s := newBank(t)
-	s.Step(&RaiseLevel{level})
+	s.state.Step(&RaiseLevel{level})
 	s.want(OK, s.web, methodCall("open", "acct-1", "A.Pay", ""))
 	s.send("open", timer("own", "acct-1"), timer("elsewhere", "acct-2"))
 	s.want(OK, s.web, timer("asked", "acct-1"))
@@ -40,14 +40,14 @@ func TestChangesOfANamespaceNameItsTimers(t *testing.T) {
 	for _, c := range cases {
 		s := newTimedBank(t, reportedTimers)
 		s.want(OK, s.ci, c.change)
-		if got, left := s.Task("change").TimerRemark(), len(s.Timers("acct-1")); !strings.Contains(got, c.remark) || left != c.left {
+		if got, left := s.state.Task("change").TimerRemark(), len(s.state.Timers("acct-1")); !strings.Contains(got, c.remark) || left != c.left {
 			t.Errorf("%q with %d timers, want %q with %d", got, left, c.remark, c.left)
 		}
 		s.wantState("elsewhere", Queued)
 
 		s = newTimedBank(t, reportedTimers-1)
 		s.want(OK, s.ci, c.change)
-		if got, left := s.Task("change").TimerRemark(), len(s.Timers("acct-1")); got != "" || left != 3 {
+		if got, left := s.state.Task("change").TimerRemark(), len(s.state.Timers("acct-1")); got != "" || left != 3 {
 			t.Errorf("below the level: %q with %d timers", got, left)
 		}
 	}
@@ -57,7 +57,7 @@ func TestMethodNamesTheTimersThatItsRemovalLeaves(t *testing.T) {
 	s := newTimedBank(t, reportedTimers)
 	s.want(OK, s.web, methodCall("close", "acct-1", "A.Pay", ""))
 	s.report("close", Complete{Status: Success, Removes: true})
-	if got := s.Task("close").TimerRemark(); !strings.Contains(got, "leaves 2 timers: asked (A.Tick), cell;") {
+	if got := s.state.Task("close").TimerRemark(); !strings.Contains(got, "leaves 2 timers: asked (A.Tick), cell;") {
 		t.Errorf("the remark is %q", got)
 	}
 }
@@ -66,7 +66,7 @@ func TestRemovalCancelsWhatArrivesBeforeItsTurn(t *testing.T) {
 	s := newTimedBank(t, reportedTimers)
 	s.want(OK, s.web, methodCall("busy", "acct-1", "A.Pay", ""))
 	s.want(OK, s.web, cancellingDrop())
-	s.Advance(s.Clock + 3601*second)
+	s.state.Advance(s.state.Clock + 3601*second)
 	s.want(OK, s.web, methodCall("returns", "acct-1", "A.Pay", ""))
 	s.send("busy", timer("next", "acct-1"), methodCall("self", "acct-1", "A.Tick", ""))
 	for _, id := range []string{"own", "asked", "cell", "next", "self"} {
@@ -79,11 +79,11 @@ func TestRemovalCancelsNoTimerBeyondItsToken(t *testing.T) {
 	s := newTimedBank(t, reportedTimers)
 	narrow := s.deployer("narrow", 0, "other")
 	s.want(OK, narrow, cancellingDrop())
-	if code, _ := s.Task("change").Refusal(); code != Denied || !s.Namespace("acct-1").Exists() {
+	if code, _ := s.state.Task("change").Refusal(); code != Denied || !s.state.Namespace("acct-1").Exists() {
 		t.Errorf("the removal has ended with %v", code)
 	}
 	s.want(OK, narrow, &Submit{ID: "plain", Namespace: "acct-1", Kind: Drop})
-	if got := s.Task("plain").TimerRemark(); !strings.Contains(got, "leaves 3 timers;") {
+	if got := s.state.Task("plain").TimerRemark(); !strings.Contains(got, "leaves 3 timers;") {
 		t.Errorf("the remark is %q", got)
 	}
 }
@@ -93,13 +93,13 @@ func TestRemovalCancelsTimersInPortions(t *testing.T) {
 	for i := range 2 * fewCalls {
 		s.want(OK, s.web, timer(fmt.Sprint("t", i), "acct-1"))
 	}
-	timers := s.Timers("acct-1")
-	s.Advance(s.Clock + 1)
-	s.entry.spent[cancelling] = s.portion()
+	timers := s.state.Timers("acct-1")
+	s.state.Advance(s.state.Clock + 1)
+	s.state.entry.spent[cancelling] = s.state.portion()
 	s.want(OK, s.web, cancellingDrop())
 	s.wantState("change", Succeeded)
 	s.wantState("cell", Queued)
-	s.Advance(s.Clock + 7201*second)
+	s.state.Advance(s.state.Clock + 7201*second)
 	s.want(OK, s.web, timer("later", "acct-1"))
 	for _, x := range timers {
 		s.wantState(x.ID, Cancelled)
@@ -110,13 +110,13 @@ func TestRemovalCancelsTimersInPortions(t *testing.T) {
 func TestCallKeepsItsMethodVersionAndSender(t *testing.T) {
 	for level, want := range map[uint64]string{tracedCalls - 1: "A.Pay 0, A.Tick 0 from ", tracedCalls: "A.Pay 1, A.Tick 2 from acct-1"} {
 		s := newBank(t)
-		s.Step(&RaiseLevel{level})
+		s.state.Step(&RaiseLevel{level})
 		large := methodCall("pay", "acct-1", "A.Pay", "")
 		large.Body = wire.AppendBytes(large.Body, make([]byte, separateBodyBytes))
 		s.want(OK, s.web, large)
 		s.send("pay", methodCall("sent", "acct-2", "A.Tick", ""))
 		s.want(OK, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tick"))
-		pay, sent := s.Task("pay"), s.Task("sent")
+		pay, sent := s.state.Task("pay"), s.state.Task("sent")
 		if got := fmt.Sprintf("%s %d, %s %d from %s", pay.Method(), pay.RanVersion(), sent.Method(), sent.RanVersion(), sent.SentFrom()); got != want {
 			t.Errorf("level %d: %q, want %q", level, got, want)
 		}

@@ -86,7 +86,7 @@ func TestIndexesOfNamespaces(t *testing.T) {
 				t.Fatalf("step %d, %T: %v", i, c, err)
 			}
 			if g.one(50) {
-				if err := checkIndexes(s.twin().State); err != nil {
+				if err := checkIndexes(s.twin().state); err != nil {
 					t.Fatalf("loaded after step %d: %v", i, err)
 				}
 			}

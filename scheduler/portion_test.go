@@ -147,10 +147,10 @@ func changeAll(d Delta) Command {
 // report ends the oldest attempt of the worker.
 func (f smallFarm) report(status Status) {
 	f.t.Helper()
-	x := f.Assigned("w")[0]
+	x := f.state.Assigned("w")[0]
 	c := success(x, 0)
 	c.Status, c.InputsDone = status, x.span().Count
-	if n := f.namespaces.get(x.Home()); n != nil {
+	if n := f.state.namespaces.get(x.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
 	f.must(c)
@@ -159,7 +159,7 @@ func (f smallFarm) report(status Status) {
 // reportAll lets a worker come, end an attempt of each task, and go.
 func (f smallFarm) reportAll(status Status) {
 	f.must(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	for len(f.Assigned("w")) > 0 {
+	for len(f.state.Assigned("w")) > 0 {
 		f.report(status)
 	}
 	f.must(&WorkerLost{Worker: "w", Incarnation: 1})
@@ -179,10 +179,10 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 	if e.prepare != nil {
 		e.prepare(f)
 	}
-	f.Effects()
+	f.state.Effects()
 	succeeded, turns := map[string]int{}, map[string]int{}
 	noteTurns := func() {
-		for _, x := range f.Effects() {
+		for _, x := range f.state.Effects() {
 			if x.Kind == TaskEnded && x.Task.State == Succeeded {
 				succeeded[x.Task.Namespace]++
 				turns[x.Task.ID] = succeeded[x.Task.Namespace]
@@ -191,30 +191,30 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 	}
 	other := &Submit{ID: "other", Namespace: "other", Kind: Run, Options: &TaskOptions{Queue: "other"}, Priority: 1}
 	commands := []Command{e.event, other, &WorkerUp{Worker: "w", Incarnation: 2, Slots: 1, Has: runsEverything}}
-	asksForEntry := func(now int64) bool { return f.NextDeadline() != 0 && f.NextDeadline() <= now }
+	asksForEntry := func(now int64) bool { return f.state.NextDeadline() != 0 && f.state.NextDeadline() <= now }
 	for now := max(e.now, 1); commands != nil || asksForEntry(now); now++ {
-		before := f.settled()
+		before := f.state.settled()
 		loaded := smallFarm{mustLoad(maps.Clone(before)), t}
 		for _, s := range []smallFarm{f, loaded} {
-			s.Advance(now)
+			s.state.Advance(now)
 			s.must(commands...)
 		}
 		commands = nil
-		if err := (&twin{loaded.State}).same(f.State); err != nil {
+		if err := (&twin{loaded.state}).same(f.state); err != nil {
 			t.Fatalf("a replica that has loaded its state differs: %v", err)
 		}
-		mostChanged = max(mostChanged, changedRecords(before, f.settled()))
+		mostChanged = max(mostChanged, changedRecords(before, f.state.settled()))
 		noteTurns()
 	}
-	for len(f.Assigned("w")) > 0 {
+	for len(f.state.Assigned("w")) > 0 {
 		f.report(Success)
 	}
 	noteTurns()
-	if len(f.tasks)+len(f.jobs) > 0 || f.hasRest() {
-		t.Fatalf("%d tasks and %d jobs are left", len(f.tasks), len(f.jobs))
+	if len(f.state.tasks)+len(f.state.jobs) > 0 || f.state.hasRest() {
+		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks), len(f.state.jobs))
 	}
 	for i := range crowdSize {
-		x := f.Task(fmt.Sprint("t", i))
+		x := f.state.Task(fmt.Sprint("t", i))
 		fates = append(fates, fmt.Sprintf("%s %s as number %d after %d attempts %q", x.ID, x.State, turns[x.ID], x.Attempt, x.Causes))
 	}
 	return fates, mostChanged
@@ -252,9 +252,9 @@ func TestOtherQueuePassesOverdueTasks(t *testing.T) {
 	for i := range crowdSize {
 		f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: timed(Timing{Deadline: crowdTime})})
 	}
-	f.Advance(crowdTime)
+	f.state.Advance(crowdTime)
 	f.must(&Submit{ID: "pay", Kind: Run, Options: &TaskOptions{Queue: "payments"}})
-	if got := f.Assigned("w"); !f.hasRest() || len(got) != 1 || got[0].ID != "pay" {
+	if got := f.state.Assigned("w"); !f.state.hasRest() || len(got) != 1 || got[0].ID != "pay" {
 		t.Errorf("the worker has %d tasks, want only the payment while others are overdue", len(got))
 	}
 }
@@ -271,11 +271,11 @@ func TestNewTaskStaysBehindDueTimers(t *testing.T) {
 		if jumps {
 			f.must(&SetShift{Shift: 4 * crowdTime})
 		} else {
-			f.Advance(4 * crowdTime)
+			f.state.Advance(4 * crowdTime)
 		}
 		f.must(&Submit{ID: "pay", Namespace: "order", Kind: Run})
 		var line []string
-		for _, x := range mustLoad(f.settled()).namespaces.get("order").tasks {
+		for _, x := range mustLoad(f.state.settled()).namespaces.get("order").tasks {
 			line = append(line, x.ID)
 		}
 		if want := []string{"first", "second", "pay"}; !slices.Equal(line, want) {
@@ -294,7 +294,7 @@ func TestOverdueTaskHoldsNoUniqueKey(t *testing.T) {
 	for i := range crowdSize {
 		f.must(keyed(fmt.Sprint("t", i), i, crowdTime))
 	}
-	f.Advance(crowdTime)
+	f.state.Advance(crowdTime)
 	for i := range crowdSize {
 		f.must(keyed(fmt.Sprint("again", i), i, 0))
 	}
@@ -305,13 +305,13 @@ func TestPostponedWakeStaysAheadOfLaterChanges(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	f.must(&Submit{ID: "waits", Namespace: "n", Kind: Run})
 	f.report(Blocked)
-	f.useUpPortions()
+	f.state.useUpPortions()
 	for _, id := range []string{"open", "close"} {
 		change := Delta{Put: []Item{{Key: "door", Value: []byte(id)}}}
 		f.must(&Submit{ID: id, Namespace: "n", Kind: Patch, Body: change.Encode()})
 	}
-	f.Advance(second)
-	if waits, closes := f.Task("waits").State, f.Task("close").State; waits != Running || closes != Queued {
+	f.state.Advance(second)
+	if waits, closes := f.state.Task("waits").State, f.state.Task("close").State; waits != Running || closes != Queued {
 		t.Errorf("the woken task is %s and the later change %s, want running and queued", waits, closes)
 	}
 }
@@ -334,8 +334,8 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		for i := range x.tasks {
 			f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Namespace: x.namespace, Body: make([]byte, x.body)})
 		}
-		if f.workers.running != x.want {
-			t.Errorf("%s: %d tasks are assigned, want %d", name, f.workers.running, x.want)
+		if f.state.workers.running != x.want {
+			t.Errorf("%s: %d tasks are assigned, want %d", name, f.state.workers.running, x.want)
 		}
 	}
 }
@@ -349,22 +349,22 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 	}
 	f.must(&SetQueue{Name: DefaultQueue, Paused: new(true)}, &WorkerUp{Worker: "new", Incarnation: 1, Slots: 1})
 	f.must(&Submit{ID: "fresh", Kind: Run})
-	for f.Advance(2 * second); f.hasRest(); {
-		f.Advance(f.Clock)
+	for f.state.Advance(2 * second); f.state.hasRest(); {
+		f.state.Advance(f.state.Clock)
 	}
-	for commands := []Command{&SetQueue{Name: DefaultQueue, Paused: new(false)}}; commands != nil || f.hasRest(); commands = nil {
-		before := f.settled()
-		f.State = mustLoad(maps.Clone(before))
-		if commands == nil && f.NextDeadline() != f.Clock {
+	for commands := []Command{&SetQueue{Name: DefaultQueue, Paused: new(false)}}; commands != nil || f.state.hasRest(); commands = nil {
+		before := f.state.settled()
+		f.state = mustLoad(maps.Clone(before))
+		if commands == nil && f.state.NextDeadline() != f.state.Clock {
 			t.Fatal("a new leader does not continue")
 		}
-		f.Advance(f.Clock)
+		f.state.Advance(f.state.Clock)
 		f.must(commands...)
-		if changed := changedRecords(before, f.settled()); changed > crowdSize/3 {
+		if changed := changedRecords(before, f.state.settled()); changed > crowdSize/3 {
 			t.Fatalf("one entry has changed %d records", changed)
 		}
 	}
-	if got := f.Assigned("w"); len(got) != 1 || got[0].ID != "fresh" {
+	if got := f.state.Assigned("w"); len(got) != 1 || got[0].ID != "fresh" {
 		t.Errorf("the first worker has %d tasks, want only the one that has not failed there", len(got))
 	}
 }
@@ -373,9 +373,9 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 func TestCancelledTaskOfEarlyLevelHoldsNoQueue(t *testing.T) {
 	f := smallFarm{mustLoad(plainRecords{}), t}
 	f.must(&Submit{ID: "old", Kind: Run})
-	f.tasks["old"].Cancelling = true
+	f.state.tasks["old"].Cancelling = true
 	f.must(&RaiseLevel{NewestLevel}, &Submit{ID: "next", Kind: Run}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
-	if old, next := f.Task("old").State, f.Task("next").State; old != Cancelled || next != Running {
+	if old, next := f.state.Task("old").State, f.state.Task("next").State; old != Cancelled || next != Running {
 		t.Errorf("the tasks are %s and %s, want cancelled and running", old, next)
 	}
 }

@@ -301,13 +301,13 @@ func count[T any](list []T, is func(T) bool) (n int) {
 }
 
 // twin is a second state that gets the same commands.
-type twin struct{ *State }
+type twin struct{ state *State }
 
 // twin loads a twin from the records of a state.
 func (s *State) twin() *twin { return &twin{mustLoad(s.settled())} }
 
 func (w *twin) same(s *State) error {
-	a, b := s.settled(), w.settled()
+	a, b := s.settled(), w.state.settled()
 	if maps.EqualFunc(a, b, bytes.Equal) {
 		return nil
 	}
@@ -398,14 +398,14 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
-		w.Advance(now)
+		w.state.Advance(now)
 		if starved {
-			w.useUpPortions()
+			w.state.useUpPortions()
 		}
-		if other := w.Step(again); other != r {
+		if other := w.state.Step(again); other != r {
 			t.Fatalf("%s: the twin answers %+v", text, other)
 		}
-		if other := w.take(); !slices.Equal(other, effects) {
+		if other := w.state.take(); !slices.Equal(other, effects) {
 			t.Fatalf("%s: effects %q, of the twin %q", text, effects, other)
 		}
 	}

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
@@ -14,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/compiled"
 )
 
 // allowedImports are the packages with which all replicas compute the same.
@@ -76,11 +77,7 @@ func isSource(name string) bool {
 	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go")
 }
 
-// fileSet and sourceImporter are shared, so that each imported package is checked once.
-var (
-	fileSet        = token.NewFileSet()
-	sourceImporter = importer.ForCompiler(fileSet, "source", nil)
-)
+var fileSet = token.NewFileSet()
 
 type sources struct {
 	set   *token.FileSet
@@ -114,7 +111,13 @@ func parse(t *testing.T, dir string, want func(name string) bool) *sources {
 func (s *sources) check(t *testing.T) *types.Info {
 	t.Helper()
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}}
-	conf := types.Config{Importer: sourceImporter}
+	var imports []string
+	for _, file := range s.files {
+		for _, spec := range file.Imports {
+			imports = append(imports, strings.Trim(spec.Path.Value, `"`))
+		}
+	}
+	conf := types.Config{Importer: compiled.Importer(t, imports...)}
 	if _, err := conf.Check("scheduler", s.set, s.files, info); err != nil {
 		t.Fatal(err)
 	}

@@ -18,12 +18,12 @@ func TestReceipts(t *testing.T) {
 	for i := range MaxReceipts - 1 {
 		s.do(&KeepReceipt{strconv.Itoa(i), "c"})
 	}
-	if own, foreign := s.Receipt("", "first"), s.Receipt("other", "first"); own != "a" || foreign != "" {
+	if own, foreign := s.state.Receipt("", "first"), s.state.Receipt("other", "first"); own != "a" || foreign != "" {
 		t.Errorf("the note is %q, and another token gets %q", own, foreign)
 	}
-	records := len(s.settled())
+	records := len(s.state.settled())
 	s.do(&KeepReceipt{"last", "d"})
-	if s.Receipt("", "first") != "" || s.Receipt("", "0") != "c" || len(s.settled()) != records {
+	if s.state.Receipt("", "first") != "" || s.state.Receipt("", "0") != "c" || len(s.state.settled()) != records {
 		t.Error("a further receipt must displace exactly the oldest")
 	}
 }

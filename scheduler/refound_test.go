@@ -70,7 +70,7 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	for _, secret := range []string{"second", "third"} { // a restored farm can be restored again
 		c := refounding(100 * second)
 		c.Authority, c.Admin = &Authority{[]byte(secret), []byte(secret)}, testKey(secret)
-		if err := s.Refound(c); err != nil {
+		if err := s.state.Refound(c); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"a1", "a2"} {
@@ -79,24 +79,24 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	}
 	s.want(Denied, alice, &Submit{ID: "x", Kind: Run, Namespace: "b"})
 	for _, name := range []string{"alice", "n1", FirstToken, "second"} {
-		if s.TokenWithKey(testKey(name)) != nil || s.access.trust.Member(testKey(name)) != nil {
+		if s.state.TokenWithKey(testKey(name)) != nil || s.state.access.trust.Member(testKey(name)) != nil {
 			t.Errorf("the key of %s is still valid", name)
 		}
 	}
-	if s.access.trust.Stage != StageSecured || len(s.access.trust.Chain) != 1 || string(s.access.trust.PrivateKey) != "third" {
-		t.Errorf("the trust is %+v", s.access.trust)
+	if s.state.access.trust.Stage != StageSecured || len(s.state.access.trust.Chain) != 1 || string(s.state.access.trust.PrivateKey) != "third" {
+		t.Errorf("the trust is %+v", s.state.access.trust)
 	}
 }
 
 func TestRefoundAtLimitOfTokens(t *testing.T) {
 	s := newSecuredState(t)
-	for i := len(s.Tokens()); i < MaxTokens; i++ {
+	for i := len(s.state.Tokens()); i < MaxTokens; i++ {
 		name := fmt.Sprint("user", i)
-		s.access.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
+		s.state.access.tokens.put(&Token{ID: name, Grant: adminGrant(name, testKey(name))})
 	}
 	c := refounding(100 * second)
 	c.Authority, c.Admin = &Authority{[]byte("new"), []byte("new")}, testKey("new")
-	if err := s.Refound(c); err != nil {
+	if err := s.state.Refound(c); err != nil {
 		t.Fatal(err)
 	}
 	s.want(OK, TokenID(FirstToken, c.Admin), &Submit{ID: "x", Kind: Run})

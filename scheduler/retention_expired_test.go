@@ -19,18 +19,18 @@ func TestExpiredFailures(t *testing.T) {
 	s.do(&RemoveTask{"seen"})
 	s.wait(second)
 	s.reload()
-	if got := s.ExpiredFailures(0); len(got) != 1 || got[0].Count != 2 || got[0].Task != "b" {
+	if got := s.state.ExpiredFailures(0); len(got) != 1 || got[0].Count != 2 || got[0].Task != "b" {
 		t.Errorf("got %+v, want a and b", got)
 	}
 	s.wait(Retention)
-	if got := s.ExpiredFailures(0); len(got) > 0 {
+	if got := s.state.ExpiredFailures(0); len(got) > 0 {
 		t.Errorf("after a week: %+v", got)
 	}
 	for i := range 2 * maxExpiredScopes {
 		name := fmt.Sprint("q", i)
 		s.finishTask(Submit{ID: name, Options: &TaskOptions{Queue: name, Timing: Timing{Keep: second}}}, Permanent)
 	}
-	if got := len(s.ExpiredFailures(0)); got != maxExpiredScopes {
+	if got := len(s.state.ExpiredFailures(0)); got != maxExpiredScopes {
 		t.Errorf("the list has %d entries", got)
 	}
 }

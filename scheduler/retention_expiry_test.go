@@ -14,17 +14,17 @@ func TestExpiryFailsNoAcceptedWork(t *testing.T) {
 		s.want(OK, bob, &Submit{ID: id, Kind: Run})
 	}
 	s.want(OK, "", &RaiseLevel{lastingRights})
-	s.Advance(2 * ExpiredTokenRetention)
+	s.state.Advance(2 * ExpiredTokenRetention)
 	s.create(Grant{Name: "new", Role: RoleRead}, 0)
-	if s.Token(idle) != nil {
+	if s.state.Token(idle) != nil {
 		t.Error("a token without work has stayed")
 	}
 	s.want(Denied, bob, &Submit{ID: "late", Kind: Run})
 	s.want(OK, "", &WorkerUp{Worker: "n1", Incarnation: 1, Slots: 4})
-	if x := s.succeed("parent", &Submit{ID: "child", Kind: Run, Namespace: "b"}); x.State != Succeeded || s.PermitsNamespace(bob, "b").Code != OK {
+	if x := s.succeed("parent", &Submit{ID: "child", Kind: Run, Namespace: "b"}); x.State != Succeeded || s.state.PermitsNamespace(bob, "b").Code != OK {
 		t.Errorf("after the expiry: %v", x.Causes)
 	}
-	if x := s.succeed("intruder", &Submit{ID: "other", Kind: Run, Namespace: "a"}); x.State != Failed || s.PermitsNamespace(bob, "a").Code != Denied {
+	if x := s.succeed("intruder", &Submit{ID: "other", Kind: Run, Namespace: "a"}); x.State != Failed || s.state.PermitsNamespace(bob, "a").Code != Denied {
 		t.Error("the expired token has gained rights")
 	}
 	s.want(OK, s.admin, &RemoveToken{bob})
@@ -44,7 +44,7 @@ func TestHandOver(t *testing.T) {
 	s.want(Conflict, s.admin, to(next)) // the level is too low
 	s.want(OK, "", &RaiseLevel{lastingRights})
 	s.want(Denied, old, to(s.admin))
-	s.Advance(10 * second)
+	s.state.Advance(10 * second)
 	s.want(Denied, s.admin, &ChangeSchedule{Name: "tick", Change: RunNow, ID: "1"})
 	s.want(NotFound, s.admin, to(""))
 	s.want(Conflict, s.admin, to(stranger))
@@ -52,7 +52,7 @@ func TestHandOver(t *testing.T) {
 	s.want(Duplicate, s.admin, to(next))
 	s.want(Conflict, s.admin, to(old))
 	s.want(OK, s.admin, &ChangeSchedule{Name: "tick", Change: RunNow, ID: "1"})
-	if by := s.Task(RunID("tick", "1")).By; by != next {
+	if by := s.state.Task(RunID("tick", "1")).By; by != next {
 		t.Errorf("the task has the rights of %s", by)
 	}
 }
@@ -68,7 +68,7 @@ func TestUniqueKeyHidesForeignTask(t *testing.T) {
 	s.want(OK, s.admin, task("known", "b", "k2"))
 	for _, c := range []Command{&Cancel{"secret"}, &Cancel{"known"}, &RemoveTask{"secret"}, &RemoveTask{"known"}} {
 		s.want(OK, s.admin, c)
-		if r := s.Step(WithToken(bob, task("mine", "b", "k1"))); r.Code != Denied || strings.Contains(r.Detail, "secret") {
+		if r := s.state.Step(WithToken(bob, task("mine", "b", "k1"))); r.Code != Denied || strings.Contains(r.Detail, "secret") {
 			t.Errorf("after %#v: %+v", c, r)
 		}
 		s.want(Duplicate, bob, task("mine", "b", "k2"))

@@ -15,7 +15,7 @@ import (
 func smallScene(t *testing.T) *scene {
 	s := newScene(t, 8)
 	s.do(&RaiseLevel{NewestLevel})
-	s.ScaleRetention(MaxFinished / 4)
+	s.state.ScaleRetention(MaxFinished / 4)
 	return s
 }
 
@@ -31,10 +31,10 @@ func (s *scene) finishTask(c Submit, st Status) {
 // wantTasks checks which finished tasks exist, the newest first.
 func (s *scene) wantTasks(want string) {
 	s.t.Helper()
-	if got := strings.Join(finishedIDs(s.t, s.State, 3), " "); got != want {
+	if got := strings.Join(finishedIDs(s.t, s.state, 3), " "); got != want {
 		s.t.Errorf("the finished tasks are %q, want %q", got, want)
 	}
-	if err := checkRetained(mustLoad(s.settled())); err != nil {
+	if err := checkRetained(mustLoad(s.state.settled())); err != nil {
 		s.t.Error(err)
 	}
 }
@@ -46,7 +46,7 @@ func TestRetentionLimitsBytes(t *testing.T) {
 	body := make([]byte, size)
 	s := newScene(t, 1)
 	s.do(&RaiseLevel{NewestLevel})
-	s.retention.limits.class.bytes, s.retention.limits.failures.bytes, s.retention.limits.keep.bytes = 7*size/2, 9*size/2, 3*size/2
+	s.state.retention.limits.class.bytes, s.state.retention.limits.failures.bytes, s.state.retention.limits.keep.bytes = 7*size/2, 9*size/2, 3*size/2
 	s.do(&OpenJob{ID: "j"})
 	for _, id := range []string{"a1", "a2", "a3", "a4", "b1", "b2"} {
 		s.finishTask(Submit{ID: id, Body: body, Options: &TaskOptions{Queue: id[:1]}}, Permanent)
@@ -86,8 +86,8 @@ func TestJobsDisplaceOnlyJobs(t *testing.T) {
 		s.do(&OpenJob{ID: fmt.Sprint("j", i)})
 		s.do(&SealJob{ID: fmt.Sprint("j", i)})
 	}
-	if r := s.RealRetention(s.now); s.Job("j0") != nil || s.Job("j1") == nil || r.Jobs != 4*second || r.Tasks != Retention {
-		t.Errorf("jobs %v and %v, retention %+v", s.Job("j0"), s.Job("j1"), r)
+	if r := s.state.RealRetention(s.now); s.state.Job("j0") != nil || s.state.Job("j1") == nil || r.Jobs != 4*second || r.Tasks != Retention {
+		t.Errorf("jobs %v and %v, retention %+v", s.state.Job("j0"), s.state.Job("j1"), r)
 	}
 	s.wantTasks("a")
 }
@@ -95,13 +95,13 @@ func TestJobsDisplaceOnlyJobs(t *testing.T) {
 func TestQueuesShareTheLastShelf(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&RaiseLevel{NewestLevel})
-	s.retention.limits.class.count = 2
+	s.state.retention.limits.class.count = 2
 	for i := range maxShelves + 3 {
 		s.finishTask(Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: fmt.Sprint("q", i)}}, Permanent)
 	}
 	want := []QueueRetention{{"", 2 * second}}
-	if got := s.RealRetention(s.now).Queues; len(s.retention.shelves.byName) != maxShelves+1 || !slices.Equal(got, want) || s.Task("t0") == nil {
-		t.Errorf("%d shelves, short retention %v", len(s.retention.shelves.byName), got)
+	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.shelves.byName) != maxShelves+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
+		t.Errorf("%d shelves, short retention %v", len(s.state.retention.shelves.byName), got)
 	}
 }
 
@@ -253,14 +253,14 @@ func TestCheckRetentionFindsDamage(t *testing.T) {
 		}
 		return loaded.CheckRecords(func() error { return nil })
 	}
-	if err := check(s.settled()); err != nil {
+	if err := check(s.state.settled()); err != nil {
 		t.Fatal(err)
 	}
-	for key, value := range s.settled() {
+	for key, value := range s.state.settled() {
 		if !strings.ContainsAny(key[:1], "Fth") {
 			continue
 		}
-		rec := s.settled()
+		rec := s.state.settled()
 		rec[key] = value[:len(value)-1]
 		if check(rec) == nil {
 			t.Errorf("record %q can be cut short", key)
@@ -278,13 +278,13 @@ func TestIdleFarmExpires(t *testing.T) {
 	for _, st := range []Status{Success, Permanent} {
 		s := smallScene(t)
 		s.finishTask(Submit{ID: "a"}, st)
-		late := s.NextDeadline() - s.now - Retention
+		late := s.state.NextDeadline() - s.now - Retention
 		if late < 0 || late > 60*second {
 			t.Fatalf("status %d: the next deadline is %d ns after the retention period", st, late)
 		}
 		s.wait(Retention + late)
 		s.wantTasks("")
-		if at := s.NextDeadline(); at != 0 {
+		if at := s.state.NextDeadline(); at != 0 {
 			t.Errorf("status %d: an empty farm has the deadline %d", st, at)
 		}
 	}
@@ -298,7 +298,7 @@ func TestResultsDisplaceResults(t *testing.T) {
 		s.finishTask(Submit{ID: fmt.Sprint("r", i), Job: "j"}, Success)
 	}
 	s.wantTasks("r4 r3 r2 r1")
-	if r := s.RealRetention(s.now); r.Jobs != 4*second || r.Tasks != Retention {
+	if r := s.state.RealRetention(s.now); r.Jobs != 4*second || r.Tasks != Retention {
 		t.Errorf("retention %+v", r)
 	}
 }

@@ -146,7 +146,7 @@ func TestKeep(t *testing.T) {
 	}
 	there := func() (out []string) {
 		for _, id := range []string{"short", "default", "long"} {
-			if s.Task(id) != nil {
+			if s.state.Task(id) != nil {
 				out = append(out, id)
 			}
 		}
@@ -180,7 +180,7 @@ func TestKeptForFold(t *testing.T) {
 	s.end("first", Success)
 	s.end("a/fold", Success)
 	s.wait(neededExtension)
-	if s.Task("a") != nil {
+	if s.state.Task("a") != nil {
 		t.Error("it is kept after it was folded")
 	}
 }
@@ -190,11 +190,11 @@ func TestKeptFully(t *testing.T) {
 	s := newScene(t, 1)
 	for i := range MaxKept {
 		id := fmt.Sprint("x", i)
-		s.retention.kept.byID[id] = &kept{id: id}
+		s.state.retention.kept.byID[id] = &kept{id: id}
 	}
 	s.submit("a", "", Timing{Keep: second})
 	s.end("a", Success)
-	if s.Task("a") != nil {
+	if s.state.Task("a") != nil {
 		t.Error("a task is kept past the limit")
 	}
 }
@@ -218,7 +218,7 @@ func TestFinishedFrom(t *testing.T) {
 	for look := 1; look < 50; look += 3 {
 		var got []string
 		for from := ""; ; {
-			next, err := s.FinishedFrom(from, look, func(t *TaskRecord) bool { got = append(got, t.ID); return len(got)%5 != 0 })
+			next, err := s.state.FinishedFrom(from, look, func(t *TaskRecord) bool { got = append(got, t.ID); return len(got)%5 != 0 })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -232,7 +232,7 @@ func TestFinishedFrom(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"x", "1.2", "1.x.", "x.1."} {
-		if _, err := s.FinishedFrom(bad, 1, nil); err == nil {
+		if _, err := s.state.FinishedFrom(bad, 1, nil); err == nil {
 			t.Errorf("%q is a place", bad)
 		}
 	}
@@ -257,7 +257,7 @@ func TestKeptForDependents(t *testing.T) {
 	s.wantState("plain", Succeeded)
 	s.end("both", Success)
 	s.wait(neededExtension)
-	if s.Task("short") != nil || s.Task("plain") != nil || len(s.dependencies.count) != 0 {
+	if s.state.Task("short") != nil || s.state.Task("plain") != nil || len(s.state.dependencies.count) != 0 {
 		t.Error("they are kept after the task that ran after them ended")
 	}
 }
@@ -282,7 +282,7 @@ func (s *scene) has(id string, after int64) bool {
 	s.wait(after)
 	s.submit(fmt.Sprint("other", s.now), "", Timing{})
 	s.end(fmt.Sprint("other", s.now), Success)
-	return s.Task(id) != nil
+	return s.state.Task(id) != nil
 }
 
 func TestLongJobKeepsItsResults(t *testing.T) {
@@ -291,10 +291,10 @@ func TestLongJobKeepsItsResults(t *testing.T) {
 	}
 	s := longJob(t, WholeJobs)
 	if !s.has("first", Retention) || !s.has("first", 2*Retention) || s.has("short", 1) {
-		t.Fatalf("while the job runs: %+v and %+v", s.Task("first"), s.Task("short"))
+		t.Fatalf("while the job runs: %+v and %+v", s.state.Task("first"), s.state.Task("short"))
 	}
 	s.reload()
-	if err := checkRetained(s.State); err != nil {
+	if err := checkRetained(s.state); err != nil {
 		t.Error(err)
 	}
 	s.end("last", Success)
@@ -303,7 +303,7 @@ func TestLongJobKeepsItsResults(t *testing.T) {
 	}
 
 	s = longJob(t, WholeJobs)
-	s.retention.kept.bytes += MaxKeptBytes / 10 * 9
+	s.state.retention.kept.bytes += MaxKeptBytes / 10 * 9
 	if s.has("first", Retention) {
 		t.Error("the task is kept beyond the limit")
 	}
@@ -324,17 +324,17 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 		s.do(uploadOf("files"))
 		s.do(&Complete{Task: "a", Attempt: 1, Worker: "x", Incarnation: 1, Status: Success, Files: manifestOf("files")})
 		if full {
-			s.retention.limits.class.bytes = 0
+			s.state.retention.limits.class.bytes = 0
 		} else {
 			s.wait(Retention)
 		}
 		s.wait(1)
-		if s.retention.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
-			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.retention.finished.first, s.Task("a"))
+		if s.state.retention.finished.first == 0 || s.state.Part(uploadOf("files").Hash) == nil {
+			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.state.retention.finished.first, s.state.Task("a"))
 		}
 		s.do(&CancelJob{ID: "j"})
 		s.wait(RetentionAfterJob)
-		if s.Part(uploadOf("files").Hash) != nil {
+		if s.state.Part(uploadOf("files").Hash) != nil {
 			t.Errorf("full: %v; the files remain", full)
 		}
 	}

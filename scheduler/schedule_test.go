@@ -116,7 +116,7 @@ func TestSchedule(t *testing.T) {
 	other := *put
 	other.Spec = "y"
 	s.refused(&other, Conflict, "exists with other times")
-	rev := s.schedules.byName["s"].Revision
+	rev := s.state.schedules.byName["s"].Revision
 	fire := &FireSchedule{Name: "s", Revision: rev, From: s.now + second, Times: []int64{s.now + second, s.now + 2*second}, Next: s.now + 5*second}
 	s.refused(fire, Invalid, "out of order") // too early
 	s.wait(3 * second)
@@ -135,20 +135,20 @@ func TestSchedule(t *testing.T) {
 	s.reload()
 	s.do(fire)
 	s.refused(fire, Stale, "")
-	x := s.Schedule("s")
-	if x.Fired != 2 || x.Last != fire.Times[1] || x.Next != fire.Next || x.LastTask != TickID("s", x.Last) || s.NextSchedule() != fire.Next {
+	x := s.state.Schedule("s")
+	if x.Fired != 2 || x.Last != fire.Times[1] || x.Next != fire.Next || x.LastTask != TickID("s", x.Last) || s.state.NextSchedule() != fire.Next {
 		t.Errorf("%+v", x)
 	}
 	s.wantState(TickID("s", fire.Times[0]), Running)
 	s.do(&ChangeSchedule{Name: "s", Change: RunNow, ID: "r"})
 	s.refused(&ChangeSchedule{Name: "s", Change: RunNow, ID: "r"}, Duplicate, "")
-	if s.Task("s.run-r") == nil || s.NextSchedule() != fire.Next {
+	if s.state.Task("s.run-r") == nil || s.state.NextSchedule() != fire.Next {
 		t.Error("it is not run now, or its times changed")
 	}
 	s.do(&ChangeSchedule{Name: "s", Change: Pause})
 	s.refused(&ChangeSchedule{Name: "s", Change: Pause}, Duplicate, "")
 	s.reload()
-	if s.NextSchedule() != 0 {
+	if s.state.NextSchedule() != 0 {
 		t.Error("a paused schedule is due")
 	}
 	s.wait(9 * second)
@@ -156,12 +156,12 @@ func TestSchedule(t *testing.T) {
 	s.do(&ChangeSchedule{Name: "s", Change: Resume, Next: s.now + second})
 	other.Replace = true
 	s.do(&other)
-	if x := s.Schedule("s"); x.Spec != "y" || x.Fired != 3 || x.Revision == rev {
+	if x := s.state.Schedule("s"); x.Spec != "y" || x.Fired != 3 || x.Revision == rev {
 		t.Errorf("%+v", x)
 	}
 	s.do(&ChangeSchedule{Name: "s", Change: Remove})
 	s.refused(&ChangeSchedule{Name: "s", Change: Remove}, NotFound, "no schedule s")
-	if s.NextSchedule() != 0 || s.Schedule("s") != nil || s.rec.Get("s/s") != nil {
+	if s.state.NextSchedule() != 0 || s.state.Schedule("s") != nil || s.state.rec.Get("s/s") != nil {
 		t.Error("it is still there")
 	}
 }
@@ -172,11 +172,11 @@ func TestScheduleProblem(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&PutSchedule{Name: "s", Spec: "x", CatchUp: CatchUpNone, Next: s.now + second, Task: &Submit{Kind: Run, Namespace: "n"}})
 	for i := range MaxNamespaceQueue {
-		s.Step(&Submit{ID: fmt.Sprint("t", i), Namespace: "n", Kind: Run})
+		s.state.Step(&Submit{ID: fmt.Sprint("t", i), Namespace: "n", Kind: Run})
 	}
 	s.wait(second)
-	s.do(&FireSchedule{Name: "s", Revision: s.schedules.byName["s"].Revision, From: s.now, Times: []int64{s.now}, Next: s.now + second})
-	if x := s.Schedule("s"); x.Fired != 0 || !strings.Contains(x.Problem, "limit") || x.Next != s.now+second {
+	s.do(&FireSchedule{Name: "s", Revision: s.state.schedules.byName["s"].Revision, From: s.now, Times: []int64{s.now}, Next: s.now + second})
+	if x := s.state.Schedule("s"); x.Fired != 0 || !strings.Contains(x.Problem, "limit") || x.Next != s.now+second {
 		t.Errorf("%+v", x)
 	}
 }
@@ -210,7 +210,7 @@ func TestScheduleRefused(t *testing.T) {
 		s.refused(&put, c.code, "")
 	}
 	for i := range MaxSchedules {
-		s.schedules.byName[fmt.Sprint("x", i)] = &Schedule{}
+		s.state.schedules.byName[fmt.Sprint("x", i)] = &Schedule{}
 	}
 	put := ok
 	put.Task = &Submit{Kind: Run}

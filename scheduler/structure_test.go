@@ -6,6 +6,7 @@ import (
 	"go/types"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -24,6 +25,25 @@ func TestPartsDoNotKnowState(t *testing.T) {
 			case *ast.FuncDecl:
 				if d.Recv != nil && mentionsState(d.Type.Params) {
 					t.Errorf("method %s of %s receives a State", d.Name, types.ExprString(d.Recv.List[0].Type))
+				}
+			}
+		}
+	}
+}
+
+// The compiler generates a wrapper for each of State's methods in each type that embeds it. That
+// adds more than a second to every build of these tests.
+func TestNoTypeEmbedsState(t *testing.T) {
+	isTest := func(name string) bool { return strings.HasSuffix(name, "_test.go") }
+	for _, f := range parse(t, ".", isTest).files {
+		for node := range ast.Preorder(f) {
+			s, ok := node.(*ast.StructType)
+			if !ok {
+				continue
+			}
+			for _, field := range s.Fields.List {
+				if field.Names == nil && mentionsState(field.Type) {
+					t.Errorf("%s: give this field a name", fileSet.Position(field.Pos()))
 				}
 			}
 		}

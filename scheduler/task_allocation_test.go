@@ -14,7 +14,7 @@ func TestReuseIgnoresTheAllocations(t *testing.T) {
 		has := slices.Sorted(slices.Values(append([]string{allocationNeed + "a"}, runsEverything...)))
 		s.want(OK, "", &WorkerUp{Worker: "lab", Incarnation: 1, Slots: 1, Has: has})
 		s.submit(s.alice, "first", "", in("a"))
-		s.want(OK, "", &Complete{Task: "first", Attempt: s.Task("first").Attempt, Worker: "lab", Incarnation: 1, Status: Success, InputsDone: 1})
+		s.want(OK, "", &Complete{Task: "first", Attempt: s.state.Task("first").Attempt, Worker: "lab", Incarnation: 1, Status: Success, InputsDone: 1})
 		s.submit(s.alice, "longer", from, in("b"))
 	}
 }
@@ -25,9 +25,9 @@ func TestSubtasksOfAJobStayInItsAllocations(t *testing.T) {
 		s.want(OK, "", &WorkerUp{Worker: "lab", Incarnation: 1, Slots: 1, Has: needs})
 		s.want(OK, s.alice, &OpenJob{ID: "j"})
 		s.want(OK, s.alice, &Submit{ID: "p", Job: "j", Kind: Run, Inputs: 1, Options: &TaskOptions{Needs: needs}})
-		s.want(OK, "", &Complete{Task: "p", Attempt: s.Task("p").Attempt, Worker: "lab", Incarnation: 1, Status: Success, InputsDone: 1,
+		s.want(OK, "", &Complete{Task: "p", Attempt: s.state.Task("p").Attempt, Worker: "lab", Incarnation: 1, Status: Success, InputsDone: 1,
 			Submits: []*Submit{{ID: "p/1", Job: "j", Kind: Run, Inputs: 1}, {ID: "p/2", Kind: Run}}})
-		inside, outside := s.Task("p/1").Scope().Needs, s.Task("p/2").Scope().Needs
+		inside, outside := s.state.Task("p/1").Scope().Needs, s.state.Task("p/2").Scope().Needs
 		if slices.Equal(inside, needs) != want || len(outside) > 0 {
 			t.Errorf("level %d: the subtask in the job needs %v, and the other one %v", level, inside, outside)
 		}

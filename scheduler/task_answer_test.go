@@ -17,10 +17,10 @@ func TestOnlyTheErrorsOfClientsAreAnswers(t *testing.T) {
 		if !isAnswer {
 			parked++
 		}
-		if got := s.Task(id).Answered(); got != isAnswer {
+		if got := s.state.Task(id).Answered(); got != isAnswer {
 			t.Errorf("task %s: Answered is %v", id, got)
 		}
-		if got := s.retention.parked.byQueue[DefaultQueue]; got != parked {
+		if got := s.state.retention.parked.byQueue[DefaultQueue]; got != parked {
 			t.Errorf("after task %s, %d tasks are parked, want %d", id, got, parked)
 		}
 	}
@@ -45,22 +45,22 @@ func TestOnlyTheErrorsOfClientsAreAnswers(t *testing.T) {
 func TestAnswersDisplaceNoFailure(t *testing.T) {
 	const limit = 10
 	s := newBank(t)
-	s.retention.limits.class.count = limit
+	s.state.retention.limits.class.count = limit
 	fail := func(id, cause string) { // without want, which loads the state again with the usual limits
-		s.Step(methodCall(id, "acct-1", "A.Pay", ""))
-		s.settled()
-		x := s.Task(id)
-		s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "n1", Incarnation: 1, Epoch: x.Epoch, Status: Failure, Cause: cause})
+		s.state.Step(methodCall(id, "acct-1", "A.Pay", ""))
+		s.state.settled()
+		x := s.state.Task(id)
+		s.state.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "n1", Incarnation: 1, Epoch: x.Epoch, Status: Failure, Cause: cause})
 		s.wantState(id, Failed)
 	}
 	fail("bug", "call: panic: jammed")
 	for i := range 5 * limit {
 		fail(fmt.Sprint("refused-", i), insufficient)
 	}
-	if s.Task("bug") == nil {
+	if s.state.Task("bug") == nil {
 		t.Error("the answers have displaced a failure")
 	}
-	if s.Task("refused-0") != nil {
+	if s.state.Task("refused-0") != nil {
 		t.Error("the answers exceed the limit of finished tasks")
 	}
 }
@@ -72,7 +72,7 @@ func TestAnswersBlameNoWorker(t *testing.T) {
 		call.Retries = 1
 		s.want(OK, s.web, call)
 		s.report("call", Complete{Status: Failure, Cause: cause})
-		if got := len(s.Task("call").setbacks().list) > 0; got != isBlamed {
+		if got := len(s.state.Task("call").setbacks().list) > 0; got != isBlamed {
 			t.Errorf("after %q, the blame of the worker is %v", cause, got)
 		}
 	}

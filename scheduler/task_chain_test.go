@@ -9,8 +9,8 @@ import (
 
 // series is a state with one worker, in which the tasks succeed one by one.
 type series struct {
-	*State
-	t *testing.T
+	state *State
+	t     *testing.T
 }
 
 // newSeries returns a series of a level whose first task, "a", runs.
@@ -32,18 +32,18 @@ func handling(name string, u *UniqueKey) *TaskOptions {
 // end reports on a task as soon as it runs, and returns its record.
 func (s series) end(id string, status Status, submits ...*Submit) *TaskRecord {
 	s.t.Helper()
-	x := s.tasks[id]
+	x := s.state.tasks[id]
 	if x == nil {
 		s.t.Fatalf("task %s is not live", id)
 	}
-	s.Advance(x.NotBefore)
+	s.state.Advance(x.NotBefore)
 	for _, c := range submits {
 		c.Kind = Run
 	}
-	if r := s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: status, Submits: submits}); r.Code != OK {
+	if r := s.state.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: status, Submits: submits}); r.Code != OK {
 		s.t.Fatalf("the report of %s: %+v", id, r)
 	}
-	return s.Task(id)
+	return s.state.Task(id)
 }
 
 func TestLimitsOfChains(t *testing.T) {
@@ -65,13 +65,13 @@ func TestLimitsOfChains(t *testing.T) {
 		"timer at the previous level": {level: before, depth: MaxDepth, delay: 1},
 	} {
 		s := newSeries(t, c.level, handling("new", nil))
-		s.tasks["a"].Depth = c.depth
-		s.Advance(3 * second)
+		s.state.tasks["a"].Depth = c.depth
+		s.state.Advance(3 * second)
 		o := handling("new", nil)
 		o.At = c.at
 		parent := s.end("a", Success, &Submit{ID: "a/1", Delay: c.delay, Options: o})
 		got := uint32(0)
-		if child := s.Task("a/1"); child != nil {
+		if child := s.state.Task("a/1"); child != nil {
 			got = child.Depth
 		}
 		if got != c.want {
@@ -90,14 +90,14 @@ func TestEndlessTimer(t *testing.T) {
 	id := "a"
 	for i := 1; i <= 2*MaxDepth+2; i++ {
 		tick := &Submit{ID: fmt.Sprint("a/", i), Delay: second, Options: handling("new", nil)}
-		s.SetTrace(tick, "trace")
+		s.state.SetTrace(tick, "trace")
 		alert := &Submit{ID: tick.ID + "/alert", Options: handling("old", nil)}
 		if x := s.end(id, Success, tick, alert); x.State != Succeeded {
 			t.Fatalf("tick %d is %s %q", i, x.State, x.Causes)
 		}
 		s.end(alert.ID, Success)
 		id = tick.ID
-		if s.tasks[id].Options.Trace == "" {
+		if s.state.tasks[id].Options.Trace == "" {
 			newTraces = append(newTraces, i)
 		}
 	}
@@ -119,7 +119,7 @@ func TestPassedKeys(t *testing.T) {
 		for to, next := range keyModes {
 			t.Run(from+" to "+to, func(t *testing.T) {
 				s := newSeries(t, NewestLevel, handling("new", own))
-				until := s.Clock + max(own.Period, next.Period)
+				until := s.state.Clock + max(own.Period, next.Period)
 				successor := func(id string) *Submit {
 					return &Submit{ID: id, Body: []byte("2"), Delay: second, Options: handling("new", next)}
 				}
@@ -130,22 +130,22 @@ func TestPassedKeys(t *testing.T) {
 				if isNoted := len(parent.Causes) > 0; isNoted != (own.While == WhilePeriod) {
 					t.Fatalf("the parent has the causes %q", parent.Causes)
 				}
-				s.State = mustLoad(s.settled())
-				if holder := s.UniqueHolder("k"); holder != "a/1" {
+				s.state = mustLoad(s.state.settled())
+				if holder := s.state.UniqueHolder("k"); holder != "a/1" {
 					t.Fatalf("the key is with %q", holder)
 				}
 				s.end("a/1", Permanent)
-				if r := s.Step(&Retry{ID: "a/1"}); r.Code != OK {
+				if r := s.state.Step(&Retry{ID: "a/1"}); r.Code != OK {
 					t.Fatalf("the retry of the successor: %+v", r)
 				}
 				s.end("a/1", Success)
-				s.Advance(until - 1)
-				if held := s.UniqueHolder("k") != ""; held != (s.Clock < until) {
+				s.state.Advance(until - 1)
+				if held := s.state.UniqueHolder("k") != ""; held != (s.state.Clock < until) {
 					t.Errorf("before the end of the periods, the key is held: %v", held)
 				}
-				s.Advance(until)
-				if s.uniqueKeys.held != 0 {
-					t.Errorf("%d keys are held after the periods", s.uniqueKeys.held)
+				s.state.Advance(until)
+				if s.state.uniqueKeys.held != 0 {
+					t.Errorf("%d keys are held after the periods", s.state.uniqueKeys.held)
 				}
 			})
 		}
@@ -177,13 +177,13 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 	} {
 		s := newSeries(t, c.level, handling("new", c.own))
 		if c.holder != "" {
-			submitted(t, s.State, Submit{ID: "b", Options: handling(c.holder, keyModes["running"])}, OK, "")
+			submitted(t, s.state, Submit{ID: "b", Options: handling(c.holder, keyModes["running"])}, OK, "")
 		}
 		parent := s.end("a", Success, &Submit{ID: "a/1", Body: []byte(c.body), Delay: c.delay, Options: handling("new", keyModes["running"])})
 		if parent.State != c.state {
 			t.Errorf("%s: the parent is %s, want %s", name, parent.State, c.state)
 		}
-		if runs := s.Task("a/1") != nil; runs != c.runs {
+		if runs := s.state.Task("a/1") != nil; runs != c.runs {
 			t.Errorf("%s: the subtask runs: %v", name, runs)
 		}
 		causes := strings.Join(parent.Causes, "\n")
@@ -223,7 +223,7 @@ func TestKeyThatPassesWithinItsPeriodIsNotedOnce(t *testing.T) {
 // A key that passes on needs no room among the unique keys.
 func TestKeyPassesAtTheLimit(t *testing.T) {
 	s := newSeries(t, NewestLevel, handling("new", keyModes["running"]))
-	s.uniqueKeys.held = maxUniques(s.Level)
+	s.state.uniqueKeys.held = maxUniques(s.state.Level)
 	if x := s.end("a", Success, &Submit{ID: "a/1", Options: handling("new", keyModes["running"])}); x.State != Succeeded {
 		t.Errorf("the parent is %s %q", x.State, x.Causes)
 	}

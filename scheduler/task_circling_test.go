@@ -9,8 +9,8 @@ import (
 func (s *scene) stopWorker(after int64, drains bool) {
 	s.t.Helper()
 	s.wait(after)
-	c := &Return{Worker: "w", Incarnation: s.Worker("w").Incarnation}
-	for _, t := range s.Assigned("w") {
+	c := &Return{Worker: "w", Incarnation: s.state.Worker("w").Incarnation}
+	for _, t := range s.state.Assigned("w") {
 		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
 	}
 	s.do(&DrainWorker{Worker: "w", Drain: drains})
@@ -24,7 +24,7 @@ func (s *scene) stopWorker(after int64, drains bool) {
 
 func (s *scene) wantCircling(id string, want bool) {
 	s.t.Helper()
-	t := s.Task(id)
+	t := s.state.Task(id)
 	if t.Circling() != want || t.Failures+t.Losses > 0 || want && !strings.Contains(t.Causes[len(t.Causes)-1], ": returned: workers keep ") {
 		s.t.Fatalf("task %s is circling: %v, want %v: %+v", id, t.Circling(), want, t)
 	}
@@ -76,7 +76,7 @@ func TestReturnsThatDoNotCount(t *testing.T) {
 		for range circlingInVain {
 			s.stopWorker(c.after, c.drains)
 		}
-		if a := s.Task("a"); a.Options != nil || a.Causes != nil || a.Attempt <= circlingInVain {
+		if a := s.state.Task("a"); a.Options != nil || a.Causes != nil || a.Attempt <= circlingInVain {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}

@@ -138,7 +138,7 @@ func TestDependencies(t *testing.T) {
 			s.reload()
 			s.wantState("x", c.after[i])
 		}
-		if x := s.Task("x"); x.State == Failed {
+		if x := s.state.Task("x"); x.State == Failed {
 			if kind, why := x.Verdict(); kind != "dependency" || c.when == AllSucceeded && !strings.Contains(why, "task ") {
 				t.Errorf("%v: %q %q", c, kind, why)
 			}
@@ -166,7 +166,7 @@ func TestRefusedDependencies(t *testing.T) {
 	}
 	s.refused(after("x", Timing{After: []string{"a"}, AfterWhen: AllSucceeded}), Limit, fmt.Sprint(MaxDependents))
 	s.end("a", Success)
-	if len(s.dependencies.waiting) != 0 || s.Task("d0").Awaits() != nil {
+	if len(s.state.dependencies.waiting) != 0 || s.state.Task("d0").Awaits() != nil {
 		t.Error("what waited still does")
 	}
 }
@@ -229,7 +229,7 @@ func TestReplaceAfterRemoved(t *testing.T) {
 	}
 	s.wantState("all/0/r1", Failed)
 	s.end("finished/0/r1", Success)
-	if j := s.Job("j"); j.Finished == 0 || j.Succeeded != 1 || j.Failed != 1 {
+	if j := s.state.Job("j"); j.Finished == 0 || j.Succeeded != 1 || j.Failed != 1 {
 		t.Errorf("the job is %+v", j)
 	}
 }
@@ -244,7 +244,7 @@ func TestLongDependencyChain(t *testing.T) {
 		s.submit(fmt.Sprint("t", i), "", Timing{After: []string{fmt.Sprint("t", i-1)}, AfterWhen: AllSucceeded})
 	}
 	s.end("t0", Permanent)
-	if len(s.tasks) != 0 || s.Failed != n {
-		t.Errorf("%d tasks live, %d failed", len(s.tasks), s.Failed)
+	if len(s.state.tasks) != 0 || s.state.Failed != n {
+		t.Errorf("%d tasks live, %d failed", len(s.state.tasks), s.state.Failed)
 	}
 }

@@ -14,7 +14,7 @@ func TestErrorIsParkedAfterItsCallerHasLeft(t *testing.T) {
 	s.want(Denied, s.caller("other", "*"), &Detach{ID: "left"})
 	s.want(OK, front, &Detach{ID: "left"})
 	s.report("left", Complete{Status: Failure, Cause: insufficient})
-	if heard, left := s.Task("heard").parked(), s.Task("left").parked(); heard || !left {
+	if heard, left := s.state.Task("heard").parked(), s.state.Task("left").parked(); heard || !left {
 		t.Errorf("parked: the heard call %v, the left call %v", heard, left)
 	}
 }

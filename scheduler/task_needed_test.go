@@ -21,14 +21,14 @@ func newEndingScene(t *testing.T, level uint64) *scene {
 }
 
 func (s *scene) startEnding(worker string, lifetime int64, has []string) {
-	s.do(&WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: has, Offer: Offer{Ends: s.Clock + lifetime}})
+	s.do(&WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: has, Offer: Offer{Ends: s.state.Clock + lifetime}})
 	s.reload()
 }
 
 // leave lets a worker return its attempts and end.
 func (s *scene) leave(worker string) {
 	c := &Return{Worker: worker, Incarnation: 1}
-	for _, t := range s.Assigned(worker) {
+	for _, t := range s.state.Assigned(worker) {
 		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
 	}
 	s.do(&DrainWorker{Worker: worker, Drain: true})
@@ -38,7 +38,7 @@ func (s *scene) leave(worker string) {
 
 // runsOn returns the worker of a running task, or "".
 func (s *scene) runsOn(id string) string {
-	if t := s.Task(id); t.State == Running {
+	if t := s.state.Task(id); t.State == Running {
 		return t.Worker
 	}
 	return ""
@@ -100,10 +100,10 @@ func TestReturnedTaskAmongAllocations(t *testing.T) {
 		for step := range 40 {
 			before, fresh := s.runsOn("t"), ""
 			s.wait(int64(1+random.IntN(20)) * minute)
-			if workers := s.Workers(); len(workers) > 0 && random.IntN(2) == 0 {
+			if workers := s.state.Workers(); len(workers) > 0 && random.IntN(2) == 0 {
 				leaving := workers[random.IntN(len(workers))].ID
 				if leaving == before {
-					needed = max(needed, s.Clock-began)
+					needed = max(needed, s.state.Clock-began)
 				}
 				s.leave(leaving)
 			} else {
@@ -114,20 +114,20 @@ func TestReturnedTaskAmongAllocations(t *testing.T) {
 			case now == "" && fresh != "":
 				t.Fatalf("seed %d: the task waits beside the new allocation %s", seed, fresh)
 			case now == "":
-				for _, w := range s.Workers() {
-					if w.Offer.Ends-s.Clock > needed+needed/10+2*second {
+				for _, w := range s.state.Workers() {
+					if w.Offer.Ends-s.state.Clock > needed+needed/10+2*second {
 						t.Fatalf("seed %d: the task waits beside %s", seed, w.ID)
 					}
 				}
 			case now != before:
-				left := s.Worker(now).Offer.Ends - s.Clock
+				left := s.state.Worker(now).Offer.Ends - s.state.Clock
 				if fresh != "" {
-					needed = min(needed, s.Worker(fresh).Offer.Ends-s.Clock-2*freshTime)
+					needed = min(needed, s.state.Worker(fresh).Offer.Ends-s.state.Clock-2*freshTime)
 				}
 				if needed > 0 && left <= needed {
 					t.Fatalf("seed %d: the task has needed %d s, and %s has %d s left", seed, needed/second, now, left/second)
 				}
-				began = s.Clock
+				began = s.state.Clock
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func TestInputsWaitForTheirOwnAllocations(t *testing.T) {
 	s.do(&DrainWorker{Worker: "w", Drain: true})
 	s.wantState("first", Running)
 	second := s.wantState("second", Queued)
-	if reason := s.WaitReasons().Of(second); second.Attempt != 0 || reason.Stuck {
+	if reason := s.state.WaitReasons().Of(second); second.Attempt != 0 || reason.Stuck {
 		t.Errorf("after %d attempts, the task waits for %+v", second.Attempt, reason)
 	}
 }

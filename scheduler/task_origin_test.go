@@ -6,15 +6,15 @@ func TestMessagesOfAnOrigin(t *testing.T) {
 	f := newSmallFarm(t, 1<<30, 1)
 	send := func(messages ...*Submit) {
 		f.must(&Submit{ID: "root", Namespace: "a", Kind: Run})
-		report := success(f.Task("root"), 0)
-		report.Epoch, report.Submits = f.namespaces.get("a").Epoch, messages
+		report := success(f.state.Task("root"), 0)
+		report.Epoch, report.Submits = f.state.namespaces.get("a").Epoch, messages
 		f.must(report)
 	}
 	want := func(live, failed int) {
 		t.Helper()
-		f.Settle()
-		f.State = mustLoad(f.rec.(plainRecords))
-		if n, list, _ := f.MessagesFrom("root", 10); n != live || len(list) != failed {
+		f.state.Settle()
+		f.state = mustLoad(f.state.rec.(plainRecords))
+		if n, list, _ := f.state.MessagesFrom("root", 10); n != live || len(list) != failed {
 			t.Errorf("%d live and %d failed messages, want %d and %d", n, len(list), live, failed)
 		}
 	}
@@ -30,9 +30,9 @@ func TestMessagesOfAnOrigin(t *testing.T) {
 	send() // another task with the same ID
 	want(0, 0)
 
-	f.Advance(f.Clock + Retention + 120*second)
+	f.state.Advance(f.state.Clock + Retention + 120*second)
 	for _, prefix := range []string{"go/", "gn/"} {
-		f.rec.Scan(prefix, "", func(key string, _ []byte) bool {
+		f.state.rec.Scan(prefix, "", func(key string, _ []byte) bool {
 			t.Errorf("record %q has outlived its message", key)
 			return true
 		})
@@ -51,7 +51,7 @@ func TestGuardedRestore(t *testing.T) {
 			f.must(change.CommitTask(id))
 		}
 		f.must(&Submit{ID: "undo", Namespace: "a", Kind: Restore, Body: append(RestoreBody(1), RestoreBody(c.expected)...)})
-		if got := f.Task("undo").State; got != c.want {
+		if got := f.state.Task("undo").State; got != c.want {
 			t.Errorf("%+v: the task has %v", c, got)
 		}
 	}

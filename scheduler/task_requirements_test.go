@@ -65,7 +65,7 @@ func (g *traffic) askingCommand() Command {
 func TestRequirementsInRandomHistories(t *testing.T) {
 	booked := 0
 	for seed := range seeds.Range(5, 40) {
-		s := newBusyFarm().State
+		s := newBusyFarm().state
 		g := newTraffic(seed, s)
 		g.share()
 		twin := s.twin()
@@ -76,8 +76,8 @@ func TestRequirementsInRandomHistories(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.Advance(now)
-			twin.Advance(now)
-			if r, other := s.Step(c), twin.Step(again); r != other || !slices.Equal(s.take(), twin.take()) || s.NextDeadline() != twin.NextDeadline() {
+			twin.state.Advance(now)
+			if r, other := s.Step(c), twin.state.Step(again); r != other || !slices.Equal(s.take(), twin.state.take()) || s.NextDeadline() != twin.state.NextDeadline() {
 				t.Fatalf("seed %d, step %d: the twin differs after %+v", seed, i, c)
 			}
 			if err = errors.Join(checkNeeds(s), checkLines(s), checkReady(s)); err == nil && g.one(10) {
@@ -98,21 +98,21 @@ func TestRequirementsInRandomHistories(t *testing.T) {
 
 // busyFarm is a state whose attempts end one at a time, in the order of their start.
 type busyFarm struct {
-	*State
+	state   *State
 	running []*TaskRecord
 	ids     int
 }
 
 func newBusyFarm() *busyFarm {
-	f := &busyFarm{State: mustLoad(plainRecords{})}
-	f.Step(&RaiseLevel{Level: NewestLevel})
+	f := &busyFarm{state: mustLoad(plainRecords{})}
+	f.state.Step(&RaiseLevel{Level: NewestLevel})
 	return f
 }
 
 func (f *busyFarm) step(c Command) Result {
-	f.Advance(f.Clock + 1e6)
-	r := f.Step(c)
-	for _, e := range f.Effects() {
+	f.state.Advance(f.state.Clock + 1e6)
+	r := f.state.Step(c)
+	for _, e := range f.state.Effects() {
 		if e.Kind == Assigned {
 			f.running = append(f.running, e.Task)
 		}
@@ -130,7 +130,7 @@ func (f *busyFarm) submit(c Submit) Result {
 func (f *busyFarm) endOldest(took int64) *TaskRecord {
 	t := takeFirst(&f.running)
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, Duration: took}
-	if n := f.Namespace(t.Namespace); n != nil {
+	if n := f.state.Namespace(t.Namespace); n != nil {
 		c.BaseVersion = n.Version
 	}
 	f.step(c)
@@ -179,12 +179,12 @@ func TestLargeRequestsDoNotStarve(t *testing.T) {
 			for i := range 24 {
 				f.submit(c.small[i%len(c.small)])
 			}
-			for ended := 0; f.Task("large").State == Queued; ended++ {
+			for ended := 0; f.state.Task("large").State == Queued; ended++ {
 				if ended > 300 {
 					t.Fatal("the large task still waits")
 				}
 				if c.churn && (ended == 22 || ended == 26) {
-					w := f.Workers()[ended%3]
+					w := f.state.Workers()[ended%3]
 					f.running = slices.DeleteFunc(f.running, func(t *TaskRecord) bool { return t.Worker == w.ID })
 					f.step(&WorkerUp{Worker: w.ID, Incarnation: 2, Slots: 4, Offer: Offer{Amounts: resources.Amounts{CPUs: 2}}})
 				}
@@ -207,12 +207,12 @@ func TestDurationFollowsInputs(t *testing.T) {
 	f.step(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 5, Options: &TaskOptions{Requires: r}})
 	want := func(id string, seconds int64) {
 		t.Helper()
-		if got := f.Task(id).Requirements().request().Duration; got != seconds*second {
+		if got := f.state.Task(id).Requirements().request().Duration; got != seconds*second {
 			t.Errorf("task %s needs %d ns, want %d s", id, got, seconds)
 		}
 	}
 	want("j.0", 50)
-	f.step(&WorkerOffers{"w", 1, Offer{r.Amounts, f.Clock + 40*second}})
+	f.step(&WorkerOffers{"w", 1, Offer{r.Amounts, f.state.Clock + 40*second}})
 	report := &Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: Failure, Parts: []Part{{ID: "j.0", Span: Span{0, 2}}, {ID: "j.2", Span: Span{2, 3}}}}
 	f.step(report)
 	want("j.0", 20)
@@ -222,7 +222,7 @@ func TestDurationFollowsInputs(t *testing.T) {
 		t.Fatalf("the first part does not run: %+v", r)
 	}
 	f.step(&Complete{Task: "j.2", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, InputsDone: 3})
-	if fold := f.Task("j.2/fold"); fold.Requirements() != nil {
+	if fold := f.state.Task("j.2/fold"); fold.Requirements() != nil {
 		t.Errorf("the fold requires %+v", fold.Requirements())
 	}
 	f.step(&Complete{Task: "j.2/fold", Attempt: 1, Worker: "w", Incarnation: 1, Epoch: 1, Status: Success})
@@ -240,12 +240,12 @@ func TestLimitOfRequirements(t *testing.T) {
 	f.step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	f.submit(Submit{})
 	for i := range int64(MaxRequirements - 1) {
-		f.Step(&Submit{ID: fmt.Sprint("s", i), Kind: Run, Options: sized(1 + i), Delay: second})
+		f.state.Step(&Submit{ID: fmt.Sprint("s", i), Kind: Run, Options: sized(1 + i), Delay: second})
 	}
 	f.step(&Complete{Task: "t1", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success,
 		Submits: []*Submit{{ID: "t1/1", Kind: Run, Options: sized(9001)}, {ID: "t1/2", Kind: Run, Options: sized(9002)}}})
-	if code, _ := f.Task("t1").Refusal(); code != Limit {
-		t.Errorf("a task that submits two new sizes: %q", f.Task("t1").Causes)
+	if code, _ := f.state.Task("t1").Refusal(); code != Limit {
+		t.Errorf("a task that submits two new sizes: %q", f.state.Task("t1").Causes)
 	}
 	for _, c := range []struct {
 		mib  int64
@@ -306,16 +306,16 @@ func BenchmarkRequirements(b *testing.B) {
 			for i := range MaxWorkers {
 				offer := resources.Amounts{CPUs: uint32(4 + i%3*2), Memory: int64(16_000+3*i) * resources.MiB}
 				f.step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: offer.CPUs, Offer: Offer{Amounts: offer}})
-				f.Worker(fmt.Sprint("w", i)).Average = second
+				f.state.Worker(fmt.Sprint("w", i)).Average = second
 				f.step(&WorkerSlots{fmt.Sprint("w", i), 1, offer.CPUs})
 			}
-			for f.Queue(DefaultQueue).Waiting < 20 {
+			for f.state.Queue(DefaultQueue).Waiting < 20 {
 				f.submit(next())
 			}
-			for i := range MaxLive - len(f.tasks) - 1 { // without a round for each, which would take long
+			for i := range MaxLive - len(f.state.tasks) - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), Run
-				f.State.submit(&c, "")
+				f.state.submit(&c, "")
 			}
 			f.step(&Tick{})
 			for b.Loop() {

@@ -41,7 +41,7 @@ func TestRetry(t *testing.T) {
 	s.wantState("a", Failed)
 	s.do(&Retry{ID: "a", Request: "s"})
 	s.end("a", Success)
-	if got := s.Finished("", "", 9); len(got) != 2 || got[0].ID != "a" {
+	if got := s.state.Finished("", "", 9); len(got) != 2 || got[0].ID != "a" {
 		t.Errorf("%v", got)
 	}
 }
@@ -60,13 +60,13 @@ func TestJobCountsItsCancelledTasks(t *testing.T) {
 		s.end("folded", Success)
 		s.do(&Cancel{ID: "folded/fold"})
 		s.reload()
-		if j := s.Job("j"); j.Failed != 2 || j.FoldFailed != 1 || j.CancelledTasks != want || j.CancelledFolds != want {
+		if j := s.state.Job("j"); j.Failed != 2 || j.FoldFailed != 1 || j.CancelledTasks != want || j.CancelledFolds != want {
 			t.Errorf("level %d: %+v", level, j)
 		}
-		s.Step(&RaiseLevel{NewestLevel})
+		s.state.Step(&RaiseLevel{NewestLevel})
 		s.do(&Retry{ID: "cancelled"})
 		s.do(&Retry{ID: "folded/fold"})
-		if j := s.Job("j"); j.Failed != 1 || j.CancelledTasks+j.CancelledFolds != 0 {
+		if j := s.state.Job("j"); j.Failed != 1 || j.CancelledTasks+j.CancelledFolds != 0 {
 			t.Errorf("level %d, after the retries: %+v", level, j)
 		}
 	}
@@ -85,23 +85,23 @@ func TestRetryOfJob(t *testing.T) {
 	s.end("b", Success)
 	s.do(&SealJob{ID: "j", Total: 2})
 	s.end("b/fold", Permanent)
-	if j := s.Job("j"); j.Finished == 0 || j.Failed != 1 || j.FoldFailed != 1 || j.FirstError != "a" {
+	if j := s.state.Job("j"); j.Finished == 0 || j.Failed != 1 || j.FoldFailed != 1 || j.FirstError != "a" {
 		t.Fatalf("%+v", j)
 	}
 	s.reload()
 	s.do(&Retry{ID: "a"})
-	if j := s.jobs["j"]; j == nil || j.Finished != 0 || j.Failed != 0 || j.FirstError != "" {
-		t.Fatalf("the job is not open again: %+v", s.Job("j"))
+	if j := s.state.jobs["j"]; j == nil || j.Finished != 0 || j.Failed != 0 || j.FirstError != "" {
+		t.Fatalf("the job is not open again: %+v", s.state.Job("j"))
 	}
 	s.reload()
 	s.do(&Retry{ID: "b/fold"})
 	s.end("b/fold", Success)
 	s.end("a", Success)
 	s.end("a/fold", Success)
-	if j := s.Job("j"); j.Finished == 0 || j.Succeeded != 2 || j.Folded != 2 || j.Failed+j.FoldFailed != 0 {
+	if j := s.state.Job("j"); j.Finished == 0 || j.Succeeded != 2 || j.Folded != 2 || j.Failed+j.FoldFailed != 0 {
 		t.Fatalf("%+v", j)
 	}
-	if err := checkRetained(s.State); err != nil {
+	if err := checkRetained(s.state); err != nil {
 		t.Error(err)
 	}
 }
@@ -118,7 +118,7 @@ func TestRetryOfParts(t *testing.T) {
 	s.do(&Upload{Hash: p.Hash, Bytes: p.Bytes})
 	s.do(&Retry{ID: "p"})
 	s.wantState("p", Failed) // its condition still does not hold
-	if err := checkParts(s.State); err != nil {
+	if err := checkParts(s.state); err != nil {
 		t.Error(err)
 	}
 }
@@ -136,10 +136,10 @@ func TestDiscard(t *testing.T) {
 	s.do(&RemoveTask{ID: "t2"})
 	s.reload()
 	s.do(&RemoveTask{ID: "t0"})
-	if got := s.Finished("", "", 9); len(got) != 1 || got[0].ID != "t3" {
+	if got := s.state.Finished("", "", 9); len(got) != 1 || got[0].ID != "t3" {
 		t.Errorf("%v", got)
 	}
-	if err := checkRetained(s.State); err != nil {
+	if err := checkRetained(s.state); err != nil {
 		t.Error(err)
 	}
 }

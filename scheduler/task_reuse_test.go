@@ -40,19 +40,19 @@ func (s *reuseScene) submit(token, id, from string, change func(*TaskOptions)) {
 	s.want(OK, token, &OpenJob{ID: id, Work: string(kinds.Command)})
 	s.want(OK, token, reusing(id, change))
 	s.want(OK, token, &SealJob{ID: id, Inputs: 1})
-	s.State = mustLoad(s.settled())
-	t, j, reused := s.Task(id), s.Job(id), uint64(min(len(from), 1))
+	s.state = mustLoad(s.state.settled())
+	t, j, reused := s.state.Task(id), s.state.Job(id), uint64(min(len(from), 1))
 	if t.ReusedFrom() != from || t.State.Final() != (from != "") || j.Reuse.Inputs != reused || j.Done != reused {
 		s.t.Errorf("task %s is %v with the result of %q, want that of %q; its job is %+v", id, t.State, t.ReusedFrom(), from, j)
 	}
-	if err := checkFiles(s.State); err != nil {
+	if err := checkFiles(s.state); err != nil {
 		s.t.Error(err)
 	}
 }
 
 func (s *reuseScene) end(id string, c Complete) {
 	s.t.Helper()
-	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Outcome = id, s.Task(id).Attempt, "n1", 1, []byte(id)
+	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Outcome = id, s.state.Task(id).Attempt, "n1", 1, []byte(id)
 	s.want(OK, "", &c)
 }
 
@@ -90,8 +90,8 @@ func TestReuseComparesTheWork(t *testing.T) {
 	s.submit(s.alice, "same", "first", func(o *TaskOptions) {
 		o.Queue, o.Fingerprint.ForFold, o.Requires = "q", true, &Requirements{Amounts: resources.Amounts{CPUs: 1, Memory: 1 << 30}}
 	})
-	if got := string(s.Task("same").Outcome); got != "first" || s.Job("same").Finished == 0 || s.Job("first").Reuse.Asked || !s.Job("foreign").Reuse.Asked {
-		t.Errorf("the outcome is %q, and the job %+v", got, s.Job("same"))
+	if got := string(s.state.Task("same").Outcome); got != "first" || s.state.Job("same").Finished == 0 || s.state.Job("first").Reuse.Asked || !s.state.Job("foreign").Reuse.Asked {
+		t.Errorf("the outcome is %q, and the job %+v", got, s.state.Job("same"))
 	}
 }
 
@@ -111,13 +111,13 @@ func TestReusedResultHasALifeOfItsOwn(t *testing.T) {
 	s.submit(s.alice, "c", "a", withFiles)
 	s.want(OK, s.alice, &RemoveTask{"a"})
 	s.submit(s.alice, "d", "a", withFiles)
-	if s.Task("d").OutputFiles() == nil || s.Part(uploadOf("out").Hash) == nil {
+	if s.state.Task("d").OutputFiles() == nil || s.state.Part(uploadOf("out").Hash) == nil {
 		t.Error("the files are gone")
 	}
-	endEverything(s.State)
+	endEverything(s.state)
 	s.want(OK, s.alice, &OpenJob{ID: "e", Work: string(kinds.Command)})
 	s.want(Missing, s.alice, reusing("e", withFiles))
-	if s.Part(uploadOf("out").Hash) != nil || s.rec.Get("t/d") != nil {
+	if s.state.Part(uploadOf("out").Hash) != nil || s.state.rec.Get("t/d") != nil {
 		t.Error("the files or the task remain")
 	}
 }
@@ -156,7 +156,7 @@ func reuseEqualInputs(s *reuseScene, rnd *rand.Rand) (reused, repeated int) {
 	var jobs, running []string
 	used := map[use]bool{}
 	for n := range 60 {
-		s.Advance(s.Clock + int64(rnd.IntN(2)))
+		s.state.Advance(s.state.Clock + int64(rnd.IntN(2)))
 		if len(running) > 0 && rnd.IntN(8) == 0 {
 			s.end(running[0], succeeded)
 			running = running[1:]
@@ -171,7 +171,7 @@ func reuseEqualInputs(s *reuseScene, rnd *rand.Rand) (reused, repeated int) {
 		c := reusing(fmt.Sprint("task", n), nil)
 		c.Job = job
 		s.want(OK, s.alice, c)
-		from := s.Task(c.ID).ReusedFrom()
+		from := s.state.Task(c.ID).ReusedFrom()
 		if from == "" {
 			running = append(running, c.ID)
 			used[use{job, c.ID}] = true
@@ -241,8 +241,8 @@ func TestRepeatedInputsAreReused(t *testing.T) {
 			c := reusing(fmt.Sprint(id, i), func(o *TaskOptions) { o.Fingerprint.Reuse, o.Fingerprint.Terms.Repeat = reuse, uint64(i) })
 			c.Job = id
 			s.want(OK, s.alice, c)
-			s.State = mustLoad(s.settled())
-			if got := s.Task(c.ID).ReusedFrom(); got != want {
+			s.state = mustLoad(s.state.settled())
+			if got := s.state.Task(c.ID).ReusedFrom(); got != want {
 				t.Fatalf("task %s has the result of %q, want that of %q", c.ID, got, want)
 			}
 			if want == "" {
@@ -253,9 +253,9 @@ func TestRepeatedInputsAreReused(t *testing.T) {
 	job("a", true, "", "")
 	job("b", true, "a0", "a1", "")
 	job("c", true, "a0", "a1", "b2")
-	before := s.Superseded(s.Task("b0"))
+	before := s.state.Superseded(s.state.Task("b0"))
 	job("d", false, "")
-	if before || !s.Superseded(s.Task("b0")) || s.Superseded(s.Task("d0")) {
+	if before || !s.state.Superseded(s.state.Task("b0")) || s.state.Superseded(s.state.Task("d0")) {
 		t.Error("exactly the tasks before the later run must be superseded")
 	}
 	job("e", true, "d0", "", "")

@@ -49,7 +49,7 @@ func (m *tieModel) end(namespace, name string) {
 // both changes the state and its twin, and follows the effects.
 func (m *tieModel) both(change func(*State)) {
 	change(m.s)
-	change(m.twin.State)
+	change(m.twin.state)
 	for _, e := range m.s.effects {
 		removes := e.Kind == TaskEnded && e.Task.Kind != Run && e.Task.State == Succeeded
 		if removes {
@@ -57,7 +57,7 @@ func (m *tieModel) both(change func(*State)) {
 			m.seen[fmt.Sprint("removal of kind ", e.Task.Kind)]++
 		}
 	}
-	if own, other := m.s.take(), m.twin.take(); !slices.Equal(own, other) {
+	if own, other := m.s.take(), m.twin.state.take(); !slices.Equal(own, other) {
 		m.t.Fatalf("the effects are %q, but those of a loaded state %q", own, other)
 	}
 	m.check()
@@ -240,7 +240,7 @@ func TestTiesFollowTheModel(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := newTiedBank(t).State
+			s := newTiedBank(t).state
 			m := &tieModel{t: t, rnd: rand.New(rand.NewPCG(seed, 1)), s: s, twin: s.twin(), ids: []string{"none"},
 				tied: map[string]*modelTie{}, ended: map[string]bool{}, seen: seen}
 			for range 300 {

@@ -72,7 +72,7 @@ func TestDeploymentKeepsTheMethodOfAReply(t *testing.T) {
 
 func TestRequestCanExpireAtOnce(t *testing.T) {
 	s := newTiedBank(t)
-	s.Advance(s.Clock + second)
+	s.state.Advance(s.state.Clock + second)
 	s.order(func(c *Complete) { c.Submits[0].Options.Deadline = 1 })
 	s.wantState("o/1r", Running)
 	s.want(Conflict, s.admin, &Retry{ID: "o/1"})
@@ -94,7 +94,7 @@ func TestNobodyAdvisesRetryingTheRequestOfARemovedSender(t *testing.T) {
 	s.order(asItIs)
 	s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
 	s.report("o/1", Complete{Status: Failure, Cause: declined})
-	if heard, final := s.Task("o/1").Heard(); !heard || final || s.Task("o/1").Answered() {
+	if heard, final := s.state.Task("o/1").Heard(); !heard || final || s.state.Task("o/1").Answered() {
 		t.Errorf("the request has heard=%t and final=%t, want it unconfirmed", heard, final)
 	}
 }
@@ -123,23 +123,23 @@ func TestRequestStaysForItsReply(t *testing.T) {
 	s := newTiedBank(t)
 	s.order(asItIs)
 	s.report("o/1", Complete{Status: Failure, Cause: "call: panic"})
-	s.Advance(s.Clock + 2*Retention)
+	s.state.Advance(s.state.Clock + 2*Retention)
 	s.want(OK, s.admin, &Retry{ID: "o/1"})
 	s.report("o/1", Complete{Status: Success})
-	s.Advance(s.Clock + Retention/2)
+	s.state.Advance(s.state.Clock + Retention/2)
 	s.report("o/1r", Complete{Status: Failure, Cause: "call: panic"})
 	s.want(Conflict, s.admin, &PurgeTask{ID: "o/1"})
 	for range 2 {
-		s.Advance(s.Clock + Retention/2 - second)
+		s.state.Advance(s.state.Clock + Retention/2 - second)
 		s.wantState("o/1", Succeeded)
 	}
 	for range 2 {
-		s.Advance(s.Clock + Retention)
+		s.state.Advance(s.state.Clock + Retention)
 	}
-	if s.Task("o/1") != nil {
+	if s.state.Task("o/1") != nil {
 		t.Error("the request outlasts its reply")
 	}
-	if n := s.ties().count("acct-1"); n != 0 {
+	if n := s.state.ties().count("acct-1"); n != 0 {
 		t.Errorf("%d ties are left", n)
 	}
 }
@@ -148,7 +148,7 @@ func TestStepWaitsForRepliesButNotForRepairs(t *testing.T) {
 	s := newTiedBank(t)
 	want := func(messages [2]int) {
 		t.Helper()
-		if live, failed, _ := s.MessagesFrom("o", 9); [2]int{live, len(failed)} != messages {
+		if live, failed, _ := s.state.MessagesFrom("o", 9); [2]int{live, len(failed)} != messages {
 			t.Errorf("%d messages are live and %d have failed, want %v", live, len(failed), messages)
 		}
 	}

@@ -115,14 +115,14 @@ func checkDue(s *State) error {
 
 // scene is a state with one worker, for tests with a fixed sequence of events.
 type scene struct {
-	*State
-	t   *testing.T
-	now int64
+	state *State
+	t     *testing.T
+	now   int64
 }
 
 func newScene(t *testing.T, slots uint32) *scene {
-	s := &scene{State: mustLoad(plainRecords{}), t: t, now: 1000 * second}
-	s.Advance(s.now)
+	s := &scene{state: mustLoad(plainRecords{}), t: t, now: 1000 * second}
+	s.state.Advance(s.now)
 	s.do(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
 	return s
 }
@@ -130,21 +130,21 @@ func newScene(t *testing.T, slots uint32) *scene {
 // do applies a command that must succeed.
 func (s *scene) do(c Command) {
 	s.t.Helper()
-	if r := s.Step(c); r.Code != OK {
+	if r := s.state.Step(c); r.Code != OK {
 		s.t.Fatalf("%T %+v: %v %s", c, c, r.Code, r.Detail)
 	}
 }
 
 func (s *scene) refused(c Command, code Code, text string) {
 	s.t.Helper()
-	if r := s.Step(c); r.Code != code || !strings.Contains(r.Detail, text) {
+	if r := s.state.Step(c); r.Code != code || !strings.Contains(r.Detail, text) {
 		s.t.Errorf("%T %+v: %v %q, want %v %q", c, c, r.Code, r.Detail, code, text)
 	}
 }
 
 func (s *scene) wait(d int64) {
 	s.now += d
-	s.Advance(s.now)
+	s.state.Advance(s.now)
 }
 
 func (s *scene) submit(id, ns string, o Timing) {
@@ -155,12 +155,12 @@ func (s *scene) submit(id, ns string, o Timing) {
 // end completes a running task.
 func (s *scene) end(id string, st Status) {
 	s.t.Helper()
-	t := s.tasks[id]
+	t := s.state.tasks[id]
 	if t == nil || t.State != Running {
 		s.t.Fatalf("task %s does not run: %+v", id, t)
 	}
 	c := &Complete{Task: id, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: st, Cause: "failed"}
-	if n := s.namespaces.get(t.Namespace); n != nil {
+	if n := s.state.namespaces.get(t.Namespace); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
 	s.do(c)
@@ -169,7 +169,7 @@ func (s *scene) end(id string, st Status) {
 // wantState checks the state of a task.
 func (s *scene) wantState(id string, want TaskState) *TaskRecord {
 	s.t.Helper()
-	t := s.Task(id)
+	t := s.state.Task(id)
 	if t == nil || t.State != want {
 		s.t.Fatalf("task %s is %+v, want %s", id, t, want)
 	}
@@ -177,7 +177,7 @@ func (s *scene) wantState(id string, want TaskState) *TaskRecord {
 }
 
 // reload loads the state again from its records.
-func (s *scene) reload() { s.State = mustLoad(s.settled()) }
+func (s *scene) reload() { s.state = mustLoad(s.state.settled()) }
 
 // TestBackoff checks that the waits double and are shortened by less than a quarter, also after
 // the state was loaded again.
@@ -187,14 +187,14 @@ func TestBackoff(t *testing.T) {
 	for i, want := range []int64{second, 2 * second, 4 * second, 5 * second, 5 * second} {
 		s.end("a", Failure)
 		x := s.wantState("a", Queued)
-		if d := x.NotBefore - s.Clock; d > want || d <= want*3/4 {
+		if d := x.NotBefore - s.state.Clock; d > want || d <= want*3/4 {
 			t.Errorf("after failure %d it waits %d, want up to %d", i+1, d, want)
 		}
-		if s.NextDeadline() != x.NotBefore {
-			t.Errorf("the next deadline is %d, the task waits until %d", s.NextDeadline(), x.NotBefore)
+		if s.state.NextDeadline() != x.NotBefore {
+			t.Errorf("the next deadline is %d, the task waits until %d", s.state.NextDeadline(), x.NotBefore)
 		}
 		s.reload()
-		until := s.tasks["a"].NotBefore
+		until := s.state.tasks["a"].NotBefore
 		s.wait(until - s.now - 1)
 		s.wantState("a", Queued)
 		s.wait(1)
@@ -242,13 +242,13 @@ func TestDeadline(t *testing.T) {
 	s.submit("waits", "", Timing{Deadline: s.now + 2*second})
 	s.submit("delayed", "n", Timing{Within: 2 * second, At: s.now + 3*second})
 	s.submit("held", "n", Timing{Within: 2 * second, After: []string{"runs"}, AfterWhen: AllFinished})
-	if s.NextDeadline() != s.now+2*second {
-		t.Errorf("the next deadline is %d", s.NextDeadline())
+	if s.state.NextDeadline() != s.now+2*second {
+		t.Errorf("the next deadline is %d", s.state.NextDeadline())
 	}
 	s.reload()
 	s.wait(2*second - 1)
 	old := *s.wantState("runs", Running)
-	s.Effects()
+	s.state.Effects()
 	s.wait(1)
 	for _, id := range []string{"runs", "waits", "delayed", "held"} {
 		x := s.wantState(id, Failed)
@@ -256,7 +256,7 @@ func TestDeadline(t *testing.T) {
 			t.Errorf("%s: %q %q %q", id, kind, why, x.Causes)
 		}
 	}
-	if e := s.take(); !slices.ContainsFunc(e, func(x string) bool { return strings.HasPrefix(x, "voided runs attempt 1 on w/1") }) {
+	if e := s.state.take(); !slices.ContainsFunc(e, func(x string) bool { return strings.HasPrefix(x, "voided runs attempt 1 on w/1") }) {
 		t.Errorf("the worker is not told: %q", e)
 	}
 	s.refused(&Complete{Task: "runs", Attempt: 1, Worker: "w", Incarnation: 1, Epoch: old.Epoch, Status: Success}, Stale, "")
@@ -268,7 +268,7 @@ func TestDeadline(t *testing.T) {
 		t.Errorf("a duration begins anew when the task is live again, it is %d", x.Deadline())
 	}
 	s.do(&Retry{ID: "waits"})
-	if x := s.Task("waits"); x.State.Final() || x.Deadline() != 0 {
+	if x := s.state.Task("waits"); x.State.Final() || x.Deadline() != 0 {
 		t.Errorf("a time that is over counts again: %+v", x)
 	}
 }

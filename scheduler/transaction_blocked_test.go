@@ -21,15 +21,15 @@ func TestWaitWithATime(t *testing.T) {
 			s := newScene(t, 1)
 			s.do(&RaiseLevel{WaitingHandlers})
 			s.submit("t", "", Timing{})
-			report := s.reportOf("t", Blocked, &Access{Reads: []Stamp{s.Stamp("a")}})
-			report.Until = s.Today() + 60*second
+			report := s.state.reportOf("t", Blocked, &Access{Reads: []Stamp{s.state.Stamp("a")}})
+			report.Until = s.state.Today() + 60*second
 			s.do(report)
 			s.reload()
 			c.event(s)
 			for range 2 {
 				x, waits := s.wantState("t", c.want), c.want == Queued
-				if x.Blocked() != waits || (s.delayed.first() != nil) != waits || x.Failures > 0 || checkBlocked(s.State) != nil {
-					t.Errorf("the task is %+v, and %+v is delayed", x, s.delayed.first())
+				if x.Blocked() != waits || (s.state.delayed.first() != nil) != waits || x.Failures > 0 || checkBlocked(s.state) != nil {
+					t.Errorf("the task is %+v, and %+v is delayed", x, s.state.delayed.first())
 				}
 				s.reload()
 			}

@@ -80,7 +80,7 @@ func TestRemovalNeedsNoRoom(t *testing.T) {
 
 func TestRemovalNeedsTheNamespaceAndIsAudited(t *testing.T) {
 	s := newSecuredState(t)
-	s.Step(&RaiseLevel{RemovingCommits})
+	s.state.Step(&RaiseLevel{RemovingCommits})
 	bob := s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"b*"}, Queues: allNames}, 0)
 	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 8})
 	s.want(OK, "", (&Access{Writes: []Write{writeOf("a", 1), writeOf("b", 1)}}).CommitTask("create"))
@@ -88,13 +88,13 @@ func TestRemovalNeedsTheNamespaceAndIsAudited(t *testing.T) {
 	s.want(Denied, bob, dropOf("a").CommitTask("client"))
 	for _, name := range []string{"a", "b"} {
 		s.want(OK, bob, &Submit{ID: "drop-" + name, Kind: Run})
-		s.want(OK, "", s.reportOf("drop-"+name, Success, dropOf(name)))
+		s.want(OK, "", s.state.reportOf("drop-"+name, Success, dropOf(name)))
 	}
-	wantRefusal(t, s.Task("drop-a"), Denied, "namespace a")
-	if s.Namespace("a") == nil {
+	wantRefusal(t, s.state.Task("drop-a"), Denied, "namespace a")
+	if s.state.Namespace("a") == nil {
 		t.Error("a token has removed a namespace to which it does not apply")
 	}
-	events := s.AuditEvents(0, 100)
+	events := s.state.AuditEvents(0, 100)
 	last := events[len(events)-1]
 	if want := (AuditEvent{Number: last.Number, Time: last.Time, By: bob, Action: "namespace.remove", Object: "b", Detail: "task drop-b"}); last != want {
 		t.Errorf("the last audit event is %+v, want %+v", last, want)

@@ -89,20 +89,20 @@ func TestInvariantsUnderContention(t *testing.T) {
 
 // heldFarm has the namespace "stock", a worker for cells and one for handlers, and the paused queue "q".
 type heldFarm struct {
-	*State
-	t *testing.T
+	state *State
+	t     *testing.T
 }
 
 func newHeldFarm(t *testing.T, limits SetQueue) heldFarm {
 	s := heldFarm{mustLoad(plainRecords{}), t}
-	s.Step(&RaiseLevel{NewestLevel})
-	s.Step(&WorkerUp{Worker: "cells", Incarnation: 1, Slots: 9})
-	s.Step(&WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
-	s.Advance(second)
-	s.Step(&Submit{ID: "create", Kind: Run, Namespace: "stock"})
-	s.succeed(s.tasks["create"])
+	s.state.Step(&RaiseLevel{NewestLevel})
+	s.state.Step(&WorkerUp{Worker: "cells", Incarnation: 1, Slots: 9})
+	s.state.Step(&WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
+	s.state.Advance(second)
+	s.state.Step(&Submit{ID: "create", Kind: Run, Namespace: "stock"})
+	s.succeed(s.state.tasks["create"])
 	limits.Name, limits.Paused = "q", new(true)
-	if r := s.Step(&limits); r.Code != OK {
+	if r := s.state.Step(&limits); r.Code != OK {
 		t.Fatalf("the limits of the queue: %+v", r)
 	}
 	return s
@@ -112,16 +112,16 @@ func newHeldFarm(t *testing.T, limits SetQueue) heldFarm {
 func (s heldFarm) submitHandler(id string, writes ...string) {
 	o := handling("h", nil)
 	o.Queue, o.Key, o.Sharing = "q", "k", importing(nil, writes)
-	submitted(s.t, s.State, Submit{ID: id, Options: o}, OK, "")
+	submitted(s.t, s.state, Submit{ID: id, Options: o}, OK, "")
 }
 
 // report ends the attempt of a task. If it succeeds in the namespace, it changes that.
 func (s heldFarm) report(x *TaskRecord, status Status) {
 	c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, Status: status, Duration: second}
 	if x.Namespace != "" {
-		c.BaseVersion, c.Delta = s.Namespace(x.Namespace).Version, Delta{Put: []Item{{Key: "by", Value: []byte(x.ID)}}}
+		c.BaseVersion, c.Delta = s.state.Namespace(x.Namespace).Version, Delta{Put: []Item{{Key: "by", Value: []byte(x.ID)}}}
 	}
-	if r := s.Step(c); r.Code != OK {
+	if r := s.state.Step(c); r.Code != OK {
 		s.t.Fatalf("the report of %s: %+v", x.ID, r)
 	}
 }
@@ -130,7 +130,7 @@ func (s heldFarm) succeed(x *TaskRecord) { s.report(x, Success) }
 
 // endOne ends the first running task of the namespace, or else one that uses no namespace. The task "waiter" waits again.
 func (s heldFarm) endOne(inNamespace bool) {
-	running := s.live.where(func(x *TaskRecord) bool { return x.State == Running && (len(x.Namespaces()) > 0) == inNamespace })
+	running := s.state.live.where(func(x *TaskRecord) bool { return x.State == Running && (len(x.Namespaces()) > 0) == inNamespace })
 	switch {
 	case len(running) == 0:
 	case running[0].ID == "waiter":
@@ -154,23 +154,23 @@ func TestHeldTransactionDoesNotStarve(t *testing.T) {
 	for name, limits := range heldLimits {
 		t.Run(name, func(t *testing.T) {
 			s := newHeldFarm(t, limits)
-			submitted(t, s.State, Submit{ID: "waiter", Namespace: "stock"}, OK, "")
+			submitted(t, s.state, Submit{ID: "waiter", Namespace: "stock"}, OK, "")
 			s.submitHandler("held", "stock")
-			for round := 0; s.tasks["held"] != nil; round++ {
+			for round := 0; s.state.tasks["held"] != nil; round++ {
 				if round == 9 {
-					t.Fatalf("the task still waits for %s", s.WaitsFor(s.tasks["held"]))
+					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks["held"]))
 				}
 				for i := range 2 {
-					submitted(t, s.State, Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, OK, "")
+					submitted(t, s.state, Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, OK, "")
 					s.submitHandler(fmt.Sprint("other", round, "-", i))
 				}
 				s.endOne(true)
 				if round == 0 {
-					s.Step(&SetQueue{Name: "q", Paused: new(false)})
+					s.state.Step(&SetQueue{Name: "q", Paused: new(false)})
 				}
 				s.endOne(true)
 				s.endOne(false)
-				s.Advance(s.Clock + 3*second)
+				s.state.Advance(s.state.Clock + 3*second)
 			}
 		})
 	}
@@ -186,18 +186,18 @@ func TestHeldTransactionsCostLittle(t *testing.T) {
 				s.submitHandler(fmt.Sprint("held", i), "stock")
 				s.submitHandler(fmt.Sprint("other", i))
 			}
-			g := newTraffic(1, s.State)
-			s.Settle()
-			s.Step(&SetQueue{Name: "q", Paused: new(false)})
-			for steps := 0; len(s.tasks) > 0; steps++ {
-				if len(s.dirtyTasks) > few {
-					t.Fatalf("step %d has changed %d tasks", steps, len(s.dirtyTasks))
+			g := newTraffic(1, s.state)
+			s.state.Settle()
+			s.state.Step(&SetQueue{Name: "q", Paused: new(false)})
+			for steps := 0; len(s.state.tasks) > 0; steps++ {
+				if len(s.state.dirtyTasks) > few {
+					t.Fatalf("step %d has changed %d tasks", steps, len(s.state.dirtyTasks))
 				}
 				if steps == 100*held {
-					t.Fatalf("%d tasks do not end", len(s.tasks))
+					t.Fatalf("%d tasks do not end", len(s.state.tasks))
 				}
-				s.Settle()
-				s.Advance(s.Clock + g.rnd.Int64N(9*second))
+				s.state.Settle()
+				s.state.Advance(s.state.Clock + g.rnd.Int64N(9*second))
 				s.endOne(g.one(2))
 			}
 		})

@@ -148,22 +148,22 @@ func TestPatternsLimitImports(t *testing.T) {
 	for status, a := range map[Status]*Access{Incomplete: read, Blocked: read, Success: write} {
 		id := fmt.Sprint("discovers", status)
 		s.want(OK, bob, reader(id, "b"))
-		s.want(OK, "", s.reportOf(id, status, a))
-		wantRefusal(t, s.Task(id), Denied, "namespace")
-		if s.Task(id).uses("a") {
+		s.want(OK, "", s.state.reportOf(id, status, a))
+		wantRefusal(t, s.state.Task(id), Denied, "namespace")
+		if s.state.Task(id).uses("a") {
 			t.Errorf("a retry of %s would get namespace a", id)
 		}
 	}
 	s.want(OK, bob, &Submit{ID: "undeclared", Kind: Commit, Body: write.AppendTo(nil), Options: reader("", "b").Options})
-	wantRefusal(t, s.Task("undeclared"), Denied, "namespace")
+	wantRefusal(t, s.state.Task("undeclared"), Denied, "namespace")
 
 	s.want(OK, bob, reader("parent", "b"))
-	s.want(OK, "", s.reportOf("parent", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
-	if x := s.Task("parent"); x.State != Running || !x.uses("b2") {
+	s.want(OK, "", s.state.reportOf("parent", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
+	if x := s.state.Task("parent"); x.State != Running || !x.uses("b2") {
 		t.Errorf("after discovering a namespace of its token the task is %s %q", x.State, x.Causes)
 	}
 	wantRefusal(t, s.succeed("parent", reader("child", "a")), Denied, "namespace")
-	if s.Namespace("a") != nil {
+	if s.state.Namespace("a") != nil {
 		t.Error("namespace a was written")
 	}
 }

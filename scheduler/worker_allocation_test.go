@@ -19,8 +19,8 @@ func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
 	wantWorker := func(want string) {
 		t.Helper()
 		for _, id := range ids {
-			if got := s.Task(id).Worker; got != want {
-				t.Errorf("at level %d, task %s has the worker %q, want %q", s.Level, id, got, want)
+			if got := s.state.Task(id).Worker; got != want {
+				t.Errorf("at level %d, task %s has the worker %q, want %q", s.state.Level, id, got, want)
 			}
 		}
 	}

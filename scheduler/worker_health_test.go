@@ -43,7 +43,7 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 
 // sickFarm runs one job. An attempt takes a second, unless its worker is sick.
 type sickFarm struct {
-	*State
+	state    *State
 	t        testing.TB
 	sickness map[string]Status // by worker
 	bad      map[string]bool   // tasks that fail everywhere
@@ -52,56 +52,56 @@ type sickFarm struct {
 }
 
 func newSickFarm(t testing.TB, level uint64) *sickFarm {
-	f := &sickFarm{State: mustLoad(plainRecords{}), t: t, sickness: map[string]Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
-	f.Advance(second)
-	f.Step(&RaiseLevel{Level: level})
-	f.Step(&OpenJob{ID: "job"})
+	f := &sickFarm{state: mustLoad(plainRecords{}), t: t, sickness: map[string]Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
+	f.state.Advance(second)
+	f.state.Step(&RaiseLevel{Level: level})
+	f.state.Step(&OpenJob{ID: "job"})
 	return f
 }
 
 // addWorker adds a worker. sickness is the status of all its attempts, or 0.
 func (f *sickFarm) addWorker(id string, slots uint32, sickness Status) {
-	f.Step(&WorkerUp{Worker: id, Incarnation: 1, Slots: slots})
+	f.state.Step(&WorkerUp{Worker: id, Incarnation: 1, Slots: slots})
 	f.sickness[id] = sickness
 }
 
 // endLookahead gives the workers no tasks in advance, as after long attempts.
 func (f *sickFarm) endLookahead() {
-	for _, w := range f.Workers() {
+	for _, w := range f.state.Workers() {
 		w.Average = second
-		f.workers.changed(w)
+		f.state.workers.changed(w)
 	}
 }
 
 func (f *sickFarm) submit(tasks int, retries uint32) {
 	for i := range tasks {
-		f.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: retries})
+		f.state.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: retries})
 	}
 }
 
 // run ends attempts until no task is left, and returns the number of failed tasks.
 func (f *sickFarm) run() uint64 {
-	for round := 0; len(f.tasks) > 0; round++ {
+	for round := 0; len(f.state.tasks) > 0; round++ {
 		if round == 100_000 {
-			f.t.Fatalf("%d tasks never end", len(f.tasks))
+			f.t.Fatalf("%d tasks never end", len(f.state.tasks))
 		}
-		f.Advance(f.Clock + second/10)
-		for _, w := range f.Workers() {
+		f.state.Advance(f.state.Clock + second/10)
+		for _, w := range f.state.Workers() {
 			f.finishOn(w)
-			if len(f.State.SetAsideFor(w)) > 0 {
+			if len(f.state.SetAsideFor(w)) > 0 {
 				f.wasAside[w.ID] = true
 			}
 		}
-		f.Effects()
+		f.state.Effects()
 	}
-	return f.Failed
+	return f.state.Failed
 }
 
 // finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for each slot and second.
 func (f *sickFarm) finishOn(w *Worker) {
 	status, tasks := f.sickness[w.ID], w.assigned()
 	if status == 0 {
-		if f.Clock%second != 0 {
+		if f.state.Clock%second != 0 {
 			return
 		}
 		status, tasks = Success, tasks[:min(len(tasks), int(w.Slots))]
@@ -112,7 +112,7 @@ func (f *sickFarm) finishOn(w *Worker) {
 			c.Status = Failure
 		}
 		f.attempts++
-		f.Step(c)
+		f.state.Step(c)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestSickWorkerTakesRetriesBelowItsLevel(t *testing.T) {
 		f.endLookahead()
 		f.submit(30, 3)
 		for range 100 {
-			f.finishOn(f.Worker("sick"))
+			f.finishOn(f.state.Worker("sick"))
 		}
 		if failed := f.run(); failed != want {
 			t.Errorf("level %d: %d tasks have failed, want %d", level, failed, want)
@@ -180,12 +180,12 @@ func TestHalfOfManyWorkersFail(t *testing.T) {
 	f.endLookahead()
 	f.submit(3000, 3)
 	for range 10 {
-		for _, w := range f.Workers() {
+		for _, w := range f.state.Workers() {
 			if f.sickness[w.ID] != 0 {
 				f.finishOn(w)
 			}
 		}
-		if n := f.placement.AvoidingSets(); n > maxAvoidingSets {
+		if n := f.state.placement.AvoidingSets(); n > maxAvoidingSets {
 			t.Fatalf("%d sets avoid workers", n)
 		}
 	}
@@ -202,11 +202,11 @@ func TestNoWorkerIsFit(t *testing.T) {
 			f.addWorker(fmt.Sprint("w", i), 1, Unfit)
 		}
 		f.submit(c.tasks, 0)
-		began := f.Clock
-		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.Clock-began > firstPause || len(f.wasAside) > 0 {
-			t.Errorf("%+v: %d failed after %d attempts and %d ns; set aside: %v", c, failed, f.attempts, f.Clock-began, f.wasAside)
+		began := f.state.Clock
+		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.state.Clock-began > firstPause || len(f.wasAside) > 0 {
+			t.Errorf("%+v: %d failed after %d attempts and %d ns; set aside: %v", c, failed, f.attempts, f.state.Clock-began, f.wasAside)
 		}
-		x := f.Task("t0")
+		x := f.state.Task("t0")
 		if cause := x.Causes[len(x.Causes)-1]; !strings.HasSuffix(cause, ": exit: on worker "+x.Worker) || strings.Contains(cause, "returned") {
 			t.Errorf("%+v: the last cause is %q", c, cause)
 		}
@@ -219,15 +219,15 @@ func TestOutageSetsNobodyAside(t *testing.T) {
 	f.addWorker("a", 4, Failure)
 	f.addWorker("b", 4, Failure)
 	for i := range 8 {
-		f.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: 1, Options: &TaskOptions{Timing: Timing{Backoff: 100 * second, BackoffMax: 100 * second}}})
+		f.state.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: 1, Options: &TaskOptions{Timing: Timing{Backoff: 100 * second, BackoffMax: 100 * second}}})
 	}
-	f.finishOn(f.Worker("a"))
-	f.finishOn(f.Worker("b"))
+	f.finishOn(f.state.Worker("a"))
+	f.finishOn(f.state.Worker("b"))
 	clear(f.sickness)
-	f.Advance(f.Clock + 100*second)
-	f.finishOn(f.Worker("a"))
-	if got := f.State.SetAsideFor(f.Worker("b")); f.Succeeded != 4 || len(got) > 0 {
-		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.Succeeded, got)
+	f.state.Advance(f.state.Clock + 100*second)
+	f.finishOn(f.state.Worker("a"))
+	if got := f.state.SetAsideFor(f.state.Worker("b")); f.state.Succeeded != 4 || len(got) > 0 {
+		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.state.Succeeded, got)
 	}
 }
 
@@ -240,17 +240,17 @@ func TestHealthIsBounded(t *testing.T) {
 	f.addWorker("well", 1, 0)
 	for i := range 2 * maxAsideWorks {
 		job := fmt.Sprint("j", i)
-		f.Step(&OpenJob{ID: job})
-		f.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
-		if failed := f.run(); failed > 0 || len(f.health.asideWorks) > maxAsideWorks || len(f.health.byWorker[f.Worker("sick0")]) > maxDoubts {
-			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.health.asideWorks), len(f.health.byWorker[f.Worker("sick0")]))
+		f.state.Step(&OpenJob{ID: job})
+		f.state.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
+		if failed := f.run(); failed > 0 || len(f.state.health.asideWorks) > maxAsideWorks || len(f.state.health.byWorker[f.state.Worker("sick0")]) > maxDoubts {
+			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.asideWorks), len(f.state.health.byWorker[f.state.Worker("sick0")]))
 		}
 	}
 	for range 5 {
-		f.Advance(f.Clock + longestPause)
+		f.state.Advance(f.state.Clock + longestPause)
 	}
-	if at := f.health.nextReview(); at != 0 || f.rec.Get(asideWorksKey) != nil {
-		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.health.asideWorks)
+	if at := f.state.health.nextReview(); at != 0 || f.state.rec.Get(asideWorksKey) != nil {
+		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.asideWorks)
 	}
 }
 
@@ -263,14 +263,14 @@ func TestOneFailureIdlesNoWorker(t *testing.T) {
 	f.endLookahead()
 	f.submit(100, 3)
 	for range 100 {
-		f.finishOn(f.Worker("sick"))
+		f.finishOn(f.state.Worker("sick"))
 	}
 	f.sickness["a"] = Failure
-	f.finishOn(f.Worker("a"))
+	f.finishOn(f.state.Worker("a"))
 	f.sickness["a"] = 0
-	began := f.Clock
-	if failed := f.run(); failed > 0 || f.Clock-began > 52*second {
-		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.Clock-began)/second)
+	began := f.state.Clock
+	if failed := f.run(); failed > 0 || f.state.Clock-began > 52*second {
+		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.state.Clock-began)/second)
 	}
 }
 
@@ -298,11 +298,11 @@ func BenchmarkSetAsideInFullQueue(b *testing.B) {
 		f.addWorker("well", 1, 0)
 		f.endLookahead()
 		f.submit(MaxLive, 0)
-		f.finishOn(f.Worker("sick"))
-		f.finishOn(f.Worker("well"))
+		f.finishOn(f.state.Worker("sick"))
+		f.finishOn(f.state.Worker("well"))
 		b.StartTimer()
-		f.finishOn(f.Worker("well"))
-		if len(f.State.SetAsideFor(f.Worker("sick"))) == 0 {
+		f.finishOn(f.state.Worker("well"))
+		if len(f.state.SetAsideFor(f.state.Worker("sick"))) == 0 {
 			b.Fatal("the worker is not set aside")
 		}
 	}

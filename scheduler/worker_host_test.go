@@ -36,7 +36,7 @@ func (f *sickFarm) addMachine(host uint64, workers int, slots uint32, sickness S
 	for i := range workers {
 		id := fmt.Sprintf("h%d-%d", host, i)
 		f.addWorker(id, slots, sickness)
-		f.Step(&WorkerHost{Worker: id, Incarnation: 1, Host: host})
+		f.state.Step(&WorkerHost{Worker: id, Incarnation: 1, Host: host})
 	}
 	f.endLookahead()
 }
@@ -71,15 +71,15 @@ func TestRetriesAvoidANewWorkerOfABrokenMachine(t *testing.T) {
 		f.addMachine(1, 1, 2, Failure)
 		f.addMachine(2, 1, 2, 0)
 		f.submit(4, 1)
-		f.finishOn(f.Worker("h1-0"))
+		f.finishOn(f.state.Worker("h1-0"))
 		r := wire.NewReader((&WorkerUp{Worker: "late", Incarnation: 1, Slots: 2, Host: 1}).AppendTo(nil))
 		up, err := decodeCommand(r, r.Byte())
 		if err != nil {
 			t.Fatal(err)
 		}
 		f.sickness["late"] = Failure
-		f.Step(up)
-		if loaded := mustLoad(f.settled()).Worker("late"); loaded.Host != f.Worker("late").Host {
+		f.state.Step(up)
+		if loaded := mustLoad(f.state.settled()).Worker("late"); loaded.Host != f.state.Worker("late").Host {
 			t.Errorf("level %d: the stored worker has the host %d", level, loaded.Host)
 		}
 		if failed := f.run(); failed != want {
@@ -105,9 +105,9 @@ func TestNewWorkerOfBrokenMachineRestsSoon(t *testing.T) {
 		f.addMachine(2, 1, 1, 0)
 		f.submit(20, 0)
 		for _, id := range []string{"h1-0", "h1-0", "h1-1"} {
-			f.finishOn(f.Worker(id))
+			f.finishOn(f.state.Worker(id))
 		}
-		if got := f.Rests("h1-1", "job"); got != want {
+		if got := f.state.Rests("h1-1", "job"); got != want {
 			t.Errorf("level %d: the worker rests after one failure: %v", level, got)
 		}
 	}
@@ -120,21 +120,21 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 		left := func(level uint64) int {
 			r := rand.New(rand.NewPCG(seed, 0))
 			f := newSickFarm(t, level)
-			f.Step(&SpeculateJob{ID: "job", Mode: SpeculateAlways})
+			f.state.Step(&SpeculateJob{ID: "job", Mode: SpeculateAlways})
 			f.addMachine(9, 1, 1, 0)
 			f.addMachine(1, 1+r.IntN(2), 2, 0)
 			f.submit(12, 0)
-			for step := 0; step < 600 && len(f.tasks) > 0; step++ {
-				f.Advance(f.Clock + second)
+			for step := 0; step < 600 && len(f.state.tasks) > 0; step++ {
+				f.state.Advance(f.state.Clock + second)
 				if step == 10 {
 					f.addMachine(1+r.Uint64N(2), 3, 2, 0)
 				}
-				f.Step(&Speculate{})
+				f.state.Step(&Speculate{})
 				if step < 7 || r.IntN(3) == 0 {
-					f.finishOn(f.Worker("h9-0"))
+					f.finishOn(f.state.Worker("h9-0"))
 				}
 			}
-			return len(f.tasks)
+			return len(f.state.tasks)
 		}
 		leftBefore += left(SickMachines - 1)
 		if n := left(SickMachines); n > 0 {
@@ -156,28 +156,28 @@ func TestMachinesAfterLoad(t *testing.T) {
 		f.addMachine(3, 2, 1, 0)
 		f.submit(12, 6)
 		for step := range 80 {
-			f.Advance(f.Clock + second)
-			f.Effects()
+			f.state.Advance(f.state.Clock + second)
+			f.state.Effects()
 			loaded := *f
-			loaded.State = mustLoad(f.settled())
-			picked := f.Workers()[r.IntN(len(f.Workers()))]
+			loaded.state = mustLoad(f.state.settled())
+			picked := f.state.Workers()[r.IntN(len(f.state.Workers()))]
 			id, incarnation, event, host := picked.ID, picked.Incarnation, r.IntN(20), r.Uint64N(4)
 			for _, s := range []*sickFarm{f, &loaded} {
 				switch {
 				case step == 20:
-					s.Step(&RaiseLevel{Level: SickMachines})
-				case event == 0 && len(s.Workers()) > 3:
-					s.Step(&WorkerLost{Worker: id, Incarnation: incarnation})
+					s.state.Step(&RaiseLevel{Level: SickMachines})
+				case event == 0 && len(s.state.Workers()) > 3:
+					s.state.Step(&WorkerLost{Worker: id, Incarnation: incarnation})
 				case event == 1:
-					s.Step(&WorkerUp{Worker: id, Incarnation: incarnation + 1, Slots: 1})
+					s.state.Step(&WorkerUp{Worker: id, Incarnation: incarnation + 1, Slots: 1})
 				case event < 5:
-					s.Step(&WorkerHost{Worker: id, Incarnation: incarnation, Host: host})
+					s.state.Step(&WorkerHost{Worker: id, Incarnation: incarnation, Host: host})
 				default:
-					s.finishOn(s.Worker(id))
+					s.finishOn(s.state.Worker(id))
 				}
 			}
-			sameMarks := maps.EqualFunc(f.health.machines.marks, loaded.health.machines.marks, slices.Equal)
-			if a, b := f.take(), loaded.take(); !slices.Equal(a, b) || !sameMarks {
+			sameMarks := maps.EqualFunc(f.state.health.machines.marks, loaded.state.health.machines.marks, slices.Equal)
+			if a, b := f.state.take(), loaded.state.take(); !slices.Equal(a, b) || !sameMarks {
 				t.Fatalf("seed %d, step %d: effects %q, after loading %q; same marks: %v", seed, step, a, b, sameMarks)
 			}
 		}

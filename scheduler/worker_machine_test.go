@@ -29,7 +29,7 @@ func machineUp(name string, has ...string) *WorkerUp {
 func (s *securedState) wantOn(worker string, ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
-		if t := s.Task(id); (t.State == Queued) != (worker == "") || t.State == Running && t.Worker != worker {
+		if t := s.state.Task(id); (t.State == Queued) != (worker == "") || t.State == Running && t.Worker != worker {
 			s.t.Errorf("task %s is %v on %q, want %q", id, t.State, t.Worker, worker)
 		}
 	}
@@ -89,15 +89,15 @@ func TestPatternsSelectTasks(t *testing.T) {
 	s.wantOn("sales", "own", "imports-own")
 	s.wantOn("gpu", "queue")
 	s.wantOn("", "foreign", "private", "imports-foreign")
-	if reason := s.WaitReasons().Of(s.Task("private")); !reason.Stuck || !strings.Contains(reason.Text, "a worker whose token applies to it") {
+	if reason := s.state.WaitReasons().Of(s.state.Task("private")); !reason.Stuck || !strings.Contains(reason.Text, "a worker whose token applies to it") {
 		t.Errorf("the task waits for %+v", reason)
 	}
 
 	// An attempt can ask for a further namespace, but cannot change one that it has not received.
-	s.want(OK, sales, s.reportOf("own", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
+	s.want(OK, sales, s.state.reportOf("own", Incomplete, &Access{Reads: []Stamp{{Namespace: "b2"}}}))
 	s.wantOn("", "own")
-	s.want(OK, sales, s.reportOf("imports-own", Success, &Access{Writes: []Write{writeOf("b3", 1)}}))
-	wantRefusal(t, s.Task("imports-own"), Denied, "does not import")
+	s.want(OK, sales, s.state.reportOf("imports-own", Success, &Access{Writes: []Write{writeOf("b3", 1)}}))
+	wantRefusal(t, s.state.Task("imports-own"), Denied, "does not import")
 
 	s.want(OK, "", machineUp("n1"))
 	s.wantOn("n1", "own", "foreign", "private", "imports-foreign")
@@ -117,7 +117,7 @@ func TestForeignResultsStayAway(t *testing.T) {
 	s.wantOn("", "after-b", foldID("b"))
 	s.succeed(foldID("a"))
 	s.wantOn("", foldID("b"))
-	if !s.WaitReasons().Of(s.Task(foldID("b"))).Stuck {
+	if !s.state.WaitReasons().Of(s.state.Task(foldID("b"))).Stuck {
 		t.Error("the fold does not count as stuck")
 	}
 	s.want(OK, "", machineUp("n1"))
@@ -132,13 +132,13 @@ func TestMachinesEndWithTheirToken(t *testing.T) {
 		s.want(OK, token, machineUp("m2"))
 		s.want(OK, s.admin, &Submit{ID: "t", Kind: Run, Namespace: "a"})
 		if revoke {
-			s.Step(&RemoveToken{token})
+			s.state.Step(&RemoveToken{token})
 		} else {
-			s.Advance(s.NextDeadline())
+			s.state.Advance(s.state.NextDeadline())
 		}
-		dismissed := count(s.Effects(), func(e Effect) bool { return e.Kind == WorkerDismissed })
-		if x := s.Task("t"); dismissed != 2 || len(s.Workers()) > 0 || x.State != Queued || x.Attempt != 1 || x.Losses > 0 || s.settled()["w/m1"] != nil {
-			t.Errorf("revoked: %v. %d workers are dismissed, %d are left, and the task is %+v", revoke, dismissed, len(s.Workers()), x)
+		dismissed := count(s.state.Effects(), func(e Effect) bool { return e.Kind == WorkerDismissed })
+		if x := s.state.Task("t"); dismissed != 2 || len(s.state.Workers()) > 0 || x.State != Queued || x.Attempt != 1 || x.Losses > 0 || s.state.settled()["w/m1"] != nil {
+			t.Errorf("revoked: %v. %d workers are dismissed, %d are left, and the task is %+v", revoke, dismissed, len(s.state.Workers()), x)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (g *traffic) machineCommand() Command {
 func TestLimitedWorkersInRandomHistories(t *testing.T) {
 	limited, barred := 0, 0
 	for seed := range seeds.Range(12, 100) {
-		s := newMachineState(t).State
+		s := newMachineState(t).state
 		g := newTraffic(seed, s)
 		g.share()
 		twin := s.twin()
@@ -214,11 +214,11 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.Advance(now)
-			twin.Advance(now)
-			if r, other := s.Step(c), twin.Step(again); r != other {
+			twin.state.Advance(now)
+			if r, other := s.Step(c), twin.state.Step(again); r != other {
 				t.Fatalf("seed %d, step %d: %+v, but the twin answers %+v", seed, i, r, other)
 			}
-			twin.Effects()
+			twin.state.Effects()
 			for _, e := range s.Effects() {
 				if w := s.Worker(e.Worker); e.Kind == Assigned && e.Task.State == Running && e.Task.Attempt == e.Attempt && w.By != "" {
 					limited++

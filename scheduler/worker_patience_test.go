@@ -52,18 +52,18 @@ func TestSilentWorkerKeepsAwaitedAttempts(t *testing.T) {
 			t.Errorf("task %s has %d losses, want %d", id, x.Losses, losses)
 		}
 	}
-	if got := s.WaitsFor(s.wantState("long", Running)); got != "its worker w, which is silent; another attempt follows within 90 s" {
+	if got := s.state.WaitsFor(s.wantState("long", Running)); got != "its worker w, which is silent; another attempt follows within 90 s" {
 		t.Errorf("the task waits for %q", got)
 	}
 	s.do(&WorkerHeard{Worker: "w", Incarnation: 1})
 	s.wantState("new", Running)
 	for _, id := range []string{"long", "head"} {
-		if got := s.WaitsFor(s.Task(id)); got != "" {
+		if got := s.state.WaitsFor(s.state.Task(id)); got != "" {
 			t.Errorf("task %s waits for %q", id, got)
 		}
 		s.end(id, Success)
-		if s.wantState(id, Succeeded).Attempt != 1 || len(s.Task(id).Causes) > 0 {
-			t.Errorf("%+v", s.Task(id))
+		if s.wantState(id, Succeeded).Attempt != 1 || len(s.state.Task(id).Causes) > 0 {
+			t.Errorf("%+v", s.state.Task(id))
 		}
 	}
 	s.wantState("behind", Running)
@@ -88,8 +88,8 @@ func TestWaitEndsEarly(t *testing.T) {
 				s.do(silent("long", "other"))
 				c.event(s)
 				s.wantState("long", c.want)
-				if w := s.Worker("w"); slices.ContainsFunc(s.Awaited(w), func(a AwaitedAttempt) bool { return a.Task == "long" }) || w.Silent() == (name == "restart") {
-					t.Errorf("the farm waits for %v, silent: %t", s.Awaited(w), w.Silent())
+				if w := s.state.Worker("w"); slices.ContainsFunc(s.state.Awaited(w), func(a AwaitedAttempt) bool { return a.Task == "long" }) || w.Silent() == (name == "restart") {
+					t.Errorf("the farm waits for %v, silent: %t", s.state.Awaited(w), w.Silent())
 				}
 			})
 		}
@@ -106,7 +106,7 @@ func TestSilenceAndTransactions(t *testing.T) {
 	}
 	s.do(silent("tx-a"))
 	s.wantState("set-b", Succeeded)
-	if got := s.WaitsFor(s.wantState("set-a", Queued)); !strings.Contains(got, "transaction tx-a is first") {
+	if got := s.state.WaitsFor(s.wantState("set-a", Queued)); !strings.Contains(got, "transaction tx-a is first") {
 		t.Errorf("the change waits for %q", got)
 	}
 	s.do(&WorkerHeard{Worker: "w", Incarnation: 1})
@@ -123,7 +123,7 @@ func TestAgeOfFollower(t *testing.T) {
 		s.wait(60 * second)
 		s.end("first", Success)
 		s.reload()
-		if age := s.Clock - s.wantState("second", Running).Started; age != want {
+		if age := s.state.Clock - s.wantState("second", Running).Started; age != want {
 			t.Errorf("at level %d the age is %d, want %d", level, age, want)
 		}
 	}
@@ -139,11 +139,11 @@ func TestPatienceRefusals(t *testing.T) {
 	s.refused(&WorkerHeard{Worker: "w", Incarnation: 1, Patience: MaxPatience + 1}, Invalid, "24 hours")
 	s.do(&WorkerHeard{Worker: "w", Incarnation: 1, Patience: MaxPatience})
 	s.reload()
-	if s.Worker("w").Patience != MaxPatience {
-		t.Errorf("the worker is %+v", s.Worker("w"))
+	if s.state.Worker("w").Patience != MaxPatience {
+		t.Errorf("the worker is %+v", s.state.Worker("w"))
 	}
 	s.do(silent("unknown"))
-	if s.Worker("w") != nil {
+	if s.state.Worker("w") != nil {
 		t.Error("a silent worker without attempts remains")
 	}
 }
@@ -155,11 +155,11 @@ func TestResentAttemptKeepsItsStart(t *testing.T) {
 		s.do(&SetQueue{Name: DefaultQueue, Rate: &rate})
 		s.submit("a", "", Timing{})
 		assigned := s.wantState("a", Running).Started
-		s.Advance(s.Clock + 5*second)
+		s.state.Advance(s.state.Clock + 5*second)
 		s.do(&WorkerHeard{Worker: "w", Incarnation: 1, Resent: []AttemptRef{{"a", 1}}})
 		s.reload()
-		if a := s.Task("a"); a.Started != assigned || a.Began() != s.Clock {
-			t.Errorf("with the rate %+v, the task started at %d and began at %d, want %d and %d", rate, a.Started, a.Began(), assigned, s.Clock)
+		if a := s.state.Task("a"); a.Started != assigned || a.Began() != s.state.Clock {
+			t.Errorf("with the rate %+v, the task started at %d and began at %d, want %d and %d", rate, a.Started, a.Began(), assigned, s.state.Clock)
 		}
 		s.do(&WorkerLost{Worker: "w", Incarnation: 1})
 		s.do(&WorkerUp{Worker: "v", Incarnation: 1, Slots: 1})

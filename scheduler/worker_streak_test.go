@@ -15,7 +15,7 @@ const millisecond = second / 1000
 
 // timedFarm runs the job "job" on workers with a handler. Unlike sickFarm it gives each attempt its own duration.
 type timedFarm struct {
-	*State
+	state   *State
 	t       *testing.T
 	records plainRecords
 	// attempt returns the status and the duration of an attempt that begins now.
@@ -36,43 +36,43 @@ type timedAttempt struct {
 // newTimedFarm returns a farm whose workers w0, w1, … have the given slots.
 func newTimedFarm(t *testing.T, level uint64, slots ...uint32) *timedFarm {
 	f := &timedFarm{t: t, records: plainRecords{}, begun: map[AttemptRef]*timedAttempt{}, inputs: map[string]int{}, runs: map[int]int{}, reported: map[string]Tally{}}
-	f.State = mustLoad(f.records)
-	f.Advance(second)
-	f.Step(&RaiseLevel{Level: level})
-	f.Step(&OpenJob{ID: "job"})
+	f.state = mustLoad(f.records)
+	f.state.Advance(second)
+	f.state.Step(&RaiseLevel{Level: level})
+	f.state.Step(&OpenJob{ID: "job"})
 	for i, n := range slots {
-		f.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: n, Has: []string{"handler:h"}})
+		f.state.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: n, Has: []string{"handler:h"}})
 	}
 	return f
 }
 
 // run submits inputs without retries, and returns the time until all have ended.
 func (f *timedFarm) run(inputs int) int64 {
-	began := f.Clock
+	began := f.state.Clock
 	for i := range inputs {
 		id := fmt.Sprint("job.", i)
 		f.inputs[id] = i
-		f.Step(&Submit{ID: id, Job: "job", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
+		f.state.Step(&Submit{ID: id, Job: "job", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
 	}
-	f.Step(&SealJob{ID: "job", Total: uint64(inputs)})
-	for f.Job("job").Finished == 0 {
-		next, due := f.nextEnd(), f.NextDeadline()
+	f.state.Step(&SealJob{ID: "job", Total: uint64(inputs)})
+	for f.state.Job("job").Finished == 0 {
+		next, due := f.nextEnd(), f.state.NextDeadline()
 		switch {
 		case next != nil && (due == 0 || next.end <= due):
 			f.report(next)
 		case due == 0:
 			f.t.Fatal("the job never ends")
 		default:
-			f.Advance(due)
+			f.state.Advance(due)
 		}
-		f.Effects()
+		f.state.Effects()
 	}
-	return f.Clock - began
+	return f.state.Clock - began
 }
 
 // nextEnd begins the attempts that have a slot, and returns the one that ends first, or nil.
 func (f *timedFarm) nextEnd() (first *timedAttempt) {
-	for _, w := range f.Workers() {
+	for _, w := range f.state.Workers() {
 		tasks := w.assigned()
 		for _, t := range tasks[:min(len(tasks), int(w.Slots))] {
 			input, isInput := f.inputs[t.ID]
@@ -82,7 +82,7 @@ func (f *timedFarm) nextEnd() (first *timedAttempt) {
 			ref := AttemptRef{t.ID, t.Attempt}
 			if f.begun[ref] == nil {
 				status, took := f.attempt(input, w.ID)
-				f.begun[ref] = &timedAttempt{Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: 1, Status: status, Duration: took}, f.Clock + took}
+				f.begun[ref] = &timedAttempt{Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: 1, Status: status, Duration: took}, f.state.Clock + took}
 				f.runs[input]++
 			}
 			if first == nil || f.begun[ref].end < first.end {
@@ -94,8 +94,8 @@ func (f *timedFarm) nextEnd() (first *timedAttempt) {
 }
 
 func (f *timedFarm) report(a *timedAttempt) {
-	f.Advance(a.end)
-	f.Step(&a.Complete)
+	f.state.Advance(a.end)
+	f.state.Step(&a.Complete)
 	x := f.reported[a.Worker]
 	x.Worker = a.Worker
 	if a.Status == Success {
@@ -107,8 +107,8 @@ func (f *timedFarm) report(a *timedAttempt) {
 	}
 	f.reported[a.Worker] = x
 	if f.reloads {
-		f.Settle()
-		f.State = mustLoad(f.records)
+		f.state.Settle()
+		f.state = mustLoad(f.records)
 	}
 }
 
@@ -171,10 +171,10 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 		for _, id := range slices.Sorted(maps.Keys(f.reported)) {
 			want = append(want, f.reported[id])
 		}
-		if got := f.Job("job").Tallies; !reflect.DeepEqual(got, want) {
+		if got := f.state.Job("job").Tallies; !reflect.DeepEqual(got, want) {
 			t.Errorf("seed %d: the tallies are %v, want %v", seed, got, want)
 		}
-		if len(f.health.streaks) > 0 || len(f.health.rests) > 0 {
+		if len(f.state.health.streaks) > 0 || len(f.state.health.rests) > 0 {
 			t.Errorf("seed %d: streaks have outlasted their job", seed)
 		}
 	}
@@ -186,31 +186,31 @@ func TestBrokenWorkerEatsJobBelowItsLevel(t *testing.T) {
 		f := newTimedFarm(t, level, 2, 2, 2)
 		f.breaks(6*second, onFirstWorker)
 		if level < RestingWorkers { // real workers return the tasks that they cannot start
-			f.workers.stopAhead(f.Worker("w1"))
-			f.workers.stopAhead(f.Worker("w2"))
+			f.state.workers.stopAhead(f.state.Worker("w1"))
+			f.state.workers.stopAhead(f.state.Worker("w2"))
 		}
 		f.run(60)
-		if tallied := len(f.Job("job").Tallies) > 0; f.Failed != want || tallied != (level == RestingWorkers) {
-			t.Errorf("level %d: %d inputs have failed, want %d; tallied: %v", level, f.Failed, want, tallied)
+		if tallied := len(f.state.Job("job").Tallies) > 0; f.state.Failed != want || tallied != (level == RestingWorkers) {
+			t.Errorf("level %d: %d inputs have failed, want %d; tallied: %v", level, f.state.Failed, want, tallied)
 		}
 	}
 }
 
 func TestWorkerThatBreaksLaterRests(t *testing.T) {
 	f := newTimedFarm(t, NewestLevel, 2, 2, 2)
-	f.breaks(10*second, func(_ int, worker string) bool { return worker == "w0" && f.Clock > 30*second })
+	f.breaks(10*second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock > 30*second })
 	took := f.run(200)
-	if most := 2*2 + manyFailures + probesWithin(took); f.Failed == 0 || f.Failed > most {
-		t.Errorf("%d inputs have failed, want 1 to %d", f.Failed, most)
+	if most := 2*2 + manyFailures + probesWithin(took); f.state.Failed == 0 || f.state.Failed > most {
+		t.Errorf("%d inputs have failed, want 1 to %d", f.state.Failed, most)
 	}
 }
 
 func TestRepairedWorkerReturns(t *testing.T) {
 	f := newTimedFarm(t, NewestLevel, 4, 1)
-	f.breaks(1000*second, func(_ int, worker string) bool { return worker == "w0" && f.Clock < 10*second })
+	f.breaks(1000*second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock < 10*second })
 	// All four slots work a second after the probe at 33 s, long before its success.
-	if took := f.run(9 + 5); f.Failed != 9 || took > 1035*second {
-		t.Errorf("%d inputs have failed, and the job took %d s", f.Failed, took/second)
+	if took := f.run(9 + 5); f.state.Failed != 9 || took > 1035*second {
+		t.Errorf("%d inputs have failed, and the job took %d s", f.state.Failed, took/second)
 	}
 }
 
@@ -226,11 +226,11 @@ func TestFailingJobEndsPromptly(t *testing.T) {
 	} {
 		f := newTimedFarm(t, NewestLevel, c.slots[:c.others]...)
 		for i := range c.others {
-			f.Step(&Submit{ID: fmt.Sprint("other", i), Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
+			f.state.Step(&Submit{ID: fmt.Sprint("other", i), Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
 		}
 		free := int64(0)
 		for i := c.others; i < len(c.slots); i++ {
-			f.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: c.slots[i], Has: []string{"handler:h"}})
+			f.state.Step(&WorkerUp{Worker: fmt.Sprint("w", i), Incarnation: 1, Slots: c.slots[i], Has: []string{"handler:h"}})
 			free += int64(c.slots[i])
 		}
 		f.breaks(0, func(int, string) bool { return true })
@@ -273,23 +273,23 @@ func TestBadInputsCostAMoment(t *testing.T) {
 
 func TestRaisedRetriesFinishTheJobElsewhere(t *testing.T) {
 	f := newTimedFarm(t, RaisedRetries-1, 2, 2)
-	if r := f.Step(&RaiseRetries{"job", 1}); r.Code != Invalid {
+	if r := f.state.Step(&RaiseRetries{"job", 1}); r.Code != Invalid {
 		t.Errorf("below its level: %v", r)
 	}
-	f.Step(&RaiseLevel{Level: RaisedRetries})
+	f.state.Step(&RaiseLevel{Level: RaisedRetries})
 	for _, c := range []struct {
 		RaiseRetries
 		want Code
 	}{{RaiseRetries{"job", 1}, OK}, {RaiseRetries{"job", 0}, Duplicate}, {RaiseRetries{"job", MaxRetries + 1}, Invalid}, {RaiseRetries{"none", 1}, NotFound}} {
-		if r := f.Step(&c.RaiseRetries); r.Code != c.want {
+		if r := f.state.Step(&c.RaiseRetries); r.Code != c.want {
 			t.Errorf("%v: %v, want %v", c.RaiseRetries, r, c.want)
 		}
 	}
 	f.reloads = true
 	f.breaks(second, onFirstWorker)
 	f.run(20)
-	if f.Failed > 0 || f.reported["w0"].Failures == 0 {
-		t.Errorf("%d inputs have failed, after the attempts %v", f.Failed, f.reported)
+	if f.state.Failed > 0 || f.reported["w0"].Failures == 0 {
+		t.Errorf("%d inputs have failed, after the attempts %v", f.state.Failed, f.reported)
 	}
 }
 
@@ -297,18 +297,18 @@ func TestTalliesAndStreaksAreBounded(t *testing.T) {
 	f := newTimedFarm(t, NewestLevel, slices.Repeat([]uint32{1}, MaxTallies+10)...)
 	f.breaks(second, onFirstWorker)
 	f.run(2 * MaxTallies)
-	if n := len(f.Job("job").Tallies); n != MaxTallies {
+	if n := len(f.state.Job("job").Tallies); n != MaxTallies {
 		t.Errorf("the job has %d tallies", n)
 	}
 	one := newSickFarm(t, NewestLevel)
 	one.addWorker("sick", 1, Failure)
 	for i := range 2 * maxStreaks {
 		job := fmt.Sprint("j", i)
-		one.Step(&OpenJob{ID: job})
-		one.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
+		one.state.Step(&OpenJob{ID: job})
+		one.state.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
 		one.run()
 	}
-	if n := len(one.health.streaks[one.Worker("sick")]); n != maxStreaks {
+	if n := len(one.state.health.streaks[one.state.Worker("sick")]); n != maxStreaks {
 		t.Errorf("the worker has %d streaks", n)
 	}
 }

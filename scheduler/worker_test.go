@@ -28,10 +28,10 @@ func TestTasksInAdvance(t *testing.T) {
 			s.want(OK, s.admin, c.task(fmt.Sprint("t", i), ""))
 		}
 		for range 100 {
-			task := s.Worker("w").assigned()[0]
+			task := s.state.Worker("w").assigned()[0]
 			s.want(OK, "", &Complete{Task: task.ID, Attempt: task.Attempt, Worker: "w", Incarnation: 1, Status: Success, Duration: c.took})
 		}
-		if got := len(s.Assigned("w")); got != c.want {
+		if got := len(s.state.Assigned("w")); got != c.want {
 			t.Errorf("%s: the worker has %d tasks, want %d", c.name, got, c.want)
 		}
 	}

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Setenv("GOPROXY", "off")
-	os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -buildvcs=auto")
+	os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -buildvcs=auto -trimpath=false")
 	os.Unsetenv("GOWORK")
 	m.Run()
 	os.RemoveAll(testCache)

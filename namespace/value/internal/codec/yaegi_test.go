@@ -2,22 +2,22 @@ package codec_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"go/ast"
-	"go/build"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"os/exec"
+	"math/big"
 	"reflect"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/traefik/yaegi/interp"
-	"github.com/traefik/yaegi/stdlib"
 
+	"farm/internal/dev/compiled"
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
 	"farm/namespace/value/internal/valuetest"
@@ -29,16 +29,19 @@ type session struct {
 	pkg *types.Package
 }
 
-var sourceImporter = sync.OnceValue(func() types.Importer {
-	if build.Default.GOROOT == "" { // a binary built with -trimpath has no GOROOT
-		out, err := exec.Command("go", "env", "GOROOT").Output()
-		if err != nil {
-			panic(err)
-		}
-		build.Default.GOROOT = strings.TrimSpace(string(out))
-	}
-	return importer.ForCompiler(token.NewFileSet(), "source", nil)
-})
+// symbols has the names that the programs below import. Yaegi's own list takes long to compile and link.
+var symbols = interp.Exports{
+	"errors/errors":   {"New": reflect.ValueOf(errors.New)},
+	"math/big/big":    {"Int": reflect.ValueOf((*big.Int)(nil)), "NewInt": reflect.ValueOf(big.NewInt)},
+	"strings/strings": {"Builder": reflect.ValueOf((*strings.Builder)(nil))},
+	"sync/sync":       {"Mutex": reflect.ValueOf((*sync.Mutex)(nil))},
+	"time/time": {
+		"Duration": reflect.ValueOf((*time.Duration)(nil)),
+		"Second":   reflect.ValueOf(time.Second),
+		"Time":     reflect.ValueOf((*time.Time)(nil)),
+		"Unix":     reflect.ValueOf(time.Unix),
+	},
+}
 
 func newSession(t testing.TB, decls string) *session {
 	t.Helper()
@@ -48,13 +51,13 @@ func newSession(t testing.TB, decls string) *session {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf := types.Config{Importer: sourceImporter()}
+	conf := types.Config{Importer: compiled.Importer(t, "errors", "math/big", "strings", "sync", "time")}
 	pkg, err := conf.Check("main", fset, []*ast.File{f}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &session{i: interp.New(interp.Options{}), pkg: pkg}
-	if err := s.i.Use(stdlib.Symbols); err != nil {
+	if err := s.i.Use(symbols); err != nil {
 		t.Fatal(err)
 	}
 	s.eval(t, src)
