@@ -3,7 +3,7 @@
 # everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
-# Flags of "go test" for "make test", test-outer, test-long, test-gate, test-rest and test-search, such as "-p 4".
+# Flags of "go test" for "make test", test-exact, test-outer, test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
 # The race detector is slow, so "make test-race" checks only the packages in these folders that start goroutines.
 FOLDERS = fsm replica worker tasks $(filter-out %/front %/tables,$(wildcard internal/*)) internal/front/remote cmd/farm/internal/lineedit
@@ -138,8 +138,12 @@ program-runtime: deps # put the packages that every program imports into the bui
 test: command ## run the short tests of the core, and kill real nodes
 	$(GO) run ./internal/dev/suite short $(LAZY) $(TEST)
 
+.PHONY: test-exact
+test-exact: deps ## run the quick tests of golden files, pages and imports, which start no node
+	$(GO) run ./internal/dev/suite exact $(LAZY) $(TEST)
+
 .PHONY: test-outer
-test-outer: command ## run the short tests of all other packages
+test-outer: command ## run the short tests that test and test-exact leave out
 	$(GO) run ./internal/dev/suite outer $(LAZY) $(TEST)
 
 .PHONY: test-long
@@ -187,7 +191,7 @@ test-search: command program-runtime ## run the generated cases with a new seed;
 NO_RACE := TestAllNodesMove|TestCallsOfTheLastHour|TestChildMemory|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
-	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)
+	$(GO) test -count=1 -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)
 
 # The tests of package replica run whole nodes, and need six minutes under the race detector. The gate runs these.
 WHOLE_NODES := TestAnyNodeTakesAnyCall|TestCallsOutliveTheLeader|TestConcurrentIncrements|TestDamagedChunksAreFetched|TestFilesOutliveTheLeader|TestLostWorkerReturns|TestNewNodeJoins|TestRestartedNodeCatchesUp|TestTransactions|TestWatchFollowsTheLeader
@@ -195,13 +199,13 @@ WHOLE_NODES := TestAnyNodeTakesAnyCall|TestCallsOutliveTheLeader|TestConcurrentI
 test-race-core precompile-race: FOLDERS = $(CORE)
 test-race-core: SLOW := |TestBombs|TestSignalsToAllProcessesInAnyOrder|TestLogSurvivesEveryCrash
 test-race-core: test-race ## the same for the core, without its slowest tests
-	$(GO) test -race $(QUICK) -short -vet=off -run '^($(WHOLE_NODES))$$' ./replica
+	$(GO) test -count=1 -race $(QUICK) -short -vet=off -run '^($(WHOLE_NODES))$$' ./replica
 
 # The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
 test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm with nodes of both versions
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test $(QUICK) -vet=off -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
-	GOTOOLCHAIN=$(NEXT_GO) $(GO) test $(QUICK) -vet=off -run GoVersion ./scheduler
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -count=1 $(QUICK) -vet=off -timeout 30m -skip '^(TestMemoryIsFlat|TestZoo.*)$$' $(VERSIONED)
+	GOTOOLCHAIN=$(NEXT_GO) $(GO) test -count=1 $(QUICK) -vet=off -run GoVersion ./scheduler
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) build $(QUICK) -o bin/farm-$(NEXT_GO) ./cmd/farm
 	FARM_TEST_NEXT_GO="$(CURDIR)/bin/farm-$(NEXT_GO)" $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
 

@@ -66,9 +66,15 @@ func checkout(t *testing.T) string {
 // runPage runs the commands of a page like a reader: in order, in one shell, in a new
 // folder. bin is a folder with the farm command; then a local farm runs from the start. If
 // bin is empty, the page installs the command and starts a farm itself.
+func runPage(t *testing.T, page, bin string) {
+	t.Helper()
+	runBlocks(t, page, blocks(t, page), bin)
+}
+
+// runBlocks is like runPage, for some blocks of the page.
 //
 //farm:long
-func runPage(t *testing.T, page, bin string) {
+func runBlocks(t *testing.T, page string, chosen []block, bin string) {
 	t.Helper()
 	dir := t.TempDir()
 	var script strings.Builder
@@ -88,7 +94,7 @@ func runPage(t *testing.T, page, bin string) {
 	}
 	want := map[string]string{} // expected output, by the name of the file with the real output
 	last := ""
-	for _, b := range blocks(t, page) {
+	for _, b := range chosen {
 		kind, name, _ := strings.Cut(b.info, " ")
 		switch {
 		case (kind == "go" || kind == "python") && name != "":
@@ -186,7 +192,9 @@ func TestStart(t *testing.T) {
 	runPage(t, "../docs/start.md", "")
 }
 
-// TestReadme runs the commands of the README, which kill a node.
+const readme = "../README.md"
+
+// TestReadme runs the first commands of the README, which kill a node.
 //
 //farm:short
 func TestReadme(t *testing.T) {
@@ -196,13 +204,38 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("first command", func(t *testing.T) { runFirstCommand(t, binary) })
-	t.Run("on a running farm", func(t *testing.T) { runPage(t, "../README.md", bin) })
+	t.Run("on a running farm", func(t *testing.T) {
+		before, _ := splitReadme(t)
+		runBlocks(t, readme, before, bin)
+	})
+}
+
+// TestReadmeDeploys runs the remaining commands of the README. They are not in "make test", because
+// the first program compiles the standard library again.
+func TestReadmeDeploys(t *testing.T) {
+	bin := t.TempDir()
+	if _, err := localfarm.Build(bin); err != nil {
+		t.Fatal(err)
+	}
+	_, after := splitReadme(t)
+	runBlocks(t, readme, after, bin)
+}
+
+// splitReadme divides the blocks of the README before its first deployment.
+func splitReadme(t *testing.T) (before, after []block) {
+	t.Helper()
+	all := blocks(t, readme)
+	i := slices.IndexFunc(all, func(b block) bool { return strings.HasPrefix(b.text, "farm deploy") })
+	if i < 0 {
+		t.Fatal("the README deploys nothing")
+	}
+	return all[:i], all[i:]
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
 // The second block has the beginning of its output.
 func runFirstCommand(t *testing.T, binary string) {
-	page := blocks(t, "../README.md")
+	page := blocks(t, readme)
 	line, _, _ := strings.Cut(page[0].text, "\n")
 	args, ok := strings.CutPrefix(line, "go run ./cmd/farm ")
 	if !ok {

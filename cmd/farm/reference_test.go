@@ -20,7 +20,7 @@ import (
 	"farm/internal/front/view"
 )
 
-//go:generate go test -count=1 -run ^(TestHelp|TestReference|TestFieldsOfJSON|TestLimitsPage)$ . -update
+//go:generate go test -count=1 -vet=off -run ^(TestHelp|TestReference|TestFieldsOfJSON|TestLimitsPage)$ . -update
 
 // TestReference compares docs/reference/commands.md with the help texts.
 func TestReference(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-//go:generate go test -count=1 -run ^TestJSONFollowsTable$ . -update
+//go:generate go test -count=1 -vet=off -run ^TestJSONFollowsTable$ . -update
 
 var update = flag.Bool("update", false, "write the generated file anew")
 

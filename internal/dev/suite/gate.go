@@ -2,31 +2,6 @@ package main
 
 import "slices"
 
-// corePackages lists the packages whose short tests are in "make test". Most tests take longer to build than to
-// run, so the number of packages decides its time. The part outer has the short tests of all other packages.
-var corePackages = []string{
-	"farm/chaos",
-	"farm/chaos/features",
-	"farm/chaos/sim",
-	"farm/engine/cell",
-	"farm/engine/vm",
-	"farm/engine/yaegi",
-	"farm/examples",
-	"farm/fsm",
-	"farm/namespace",
-	"farm/namespace/live",
-	"farm/namespace/value/internal/codec",
-	"farm/namespace/value/internal/gotypes",
-	"farm/namespace/value/internal/track",
-	"farm/namespace/value/internal/valuejson",
-	"farm/replica",
-	"farm/replica/consensus",
-	"farm/scheduler",
-	"farm/scheduler/internal/placement",
-	"farm/tasks",
-	"farm/worker",
-}
-
 // choice selects the long tests of a package that the gate runs. It has one of its two lists.
 type choice struct {
 	only   []string

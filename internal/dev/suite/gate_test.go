@@ -1,6 +1,9 @@
 package main
 
 import (
+	"os"
+	"path"
+	"path/filepath"
 	"slices"
 	"testing"
 )
@@ -29,6 +32,15 @@ func TestTablesNameExistingTests(t *testing.T) {
 	for _, pkg := range corePackages {
 		if len(inShort[pkg]) == 0 {
 			t.Errorf("the part short has no test of %s", pkg)
+		}
+	}
+	inOuter := testsByPackage(t, outer)
+	for pkg, left := range leftToOuter {
+		for _, name := range left {
+			_, err := os.Stat(filepath.Join(path.Base(pkg), name))
+			if err != nil && !slices.Contains(inOuter[pkg], name) {
+				t.Errorf("%s is neither a file of %s nor one of its tests in the part outer", name, pkg)
+			}
 		}
 	}
 	for pkg, c := range gateChoices {

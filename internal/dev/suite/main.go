@@ -1,16 +1,18 @@
 // Suite runs one part of the tests, for the Makefile, and prints a line for each package as it ends.
 //
-//	go run ./internal/dev/suite short|outer|long|gate|rest|search [flags of go test]
-//	go run ./internal/dev/suite list short|outer|long|gate|rest|search
+//	go run ./internal/dev/suite exact|short|outer|long|gate|rest|search [flags of go test]
+//	go run ./internal/dev/suite list exact|short|outer|long|gate|rest|search
 //
 // One rule divides the tests, by the calls that they and their helpers in test files make:
 //
 //   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
 //     testing/synctest. All other tests are short.
-//   - The part short has the short tests of the core packages, and the part outer has the other short tests.
-//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The parts short, outer
-//     and gate run it with the flag -short, and the other parts run it in full.
-//   - The parts gate and rest together run what the part long runs. The tables in gate.go divide the tests.
+//   - The part short has the short tests of the core. The part exact has the short tests that compare
+//     with golden files, or check pages and imports. The part outer has all other short tests.
+//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The parts exact,
+//     short, outer and gate run it with the flag -short, and the other parts run it in full.
+//   - The parts gate and rest together run what the part long runs.
+//   - The tables in short.go and gate.go divide the tests.
 //
 // The last line of a doc comment can make an exception:
 //
@@ -31,8 +33,8 @@ import (
 	"sync"
 )
 
-const usage = `usage: go run ./internal/dev/suite short|outer|long|gate|rest|search [flags of go test]
-       go run ./internal/dev/suite list short|outer|long|gate|rest|search`
+const usage = `usage: go run ./internal/dev/suite exact|short|outer|long|gate|rest|search [flags of go test]
+       go run ./internal/dev/suite list exact|short|outer|long|gate|rest|search`
 
 // lastPackage starts hundreds of workers at once. Beside the fault tests, which come first, it can
 // starve their nodes and its own.
@@ -65,7 +67,7 @@ func main() {
 }
 
 func isPart(name string) bool {
-	return slices.Contains([]part{short, outer, long, gate, rest, search}, part(name))
+	return slices.Contains([]part{exact, short, outer, long, gate, rest, search}, part(name))
 }
 
 // list prints the tests of a part.
@@ -104,7 +106,7 @@ func run(out io.Writer, p part, flags []string) error {
 	args = append(args, p.flags(runtime.GOMAXPROCS(0))...)
 	// The farms of tests announce their tokens in this folder, and must not find the logins of the user.
 	config := "FARM_CONFIG_DIR=" + filepath.Join(dir, "config")
-	if err := goTest(newReport(out), config, slices.Concat(args, flags, inOrder(tests))); err != nil {
+	if err := goTest(newReport(out), config, slices.Concat(args, flags, p.inOrder(tests))); err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
 	return nil
@@ -112,7 +114,7 @@ func run(out io.Writer, p part, flags []string) error {
 
 // flags returns the flags of "go test" for a part.
 func (p part) flags(processors int) []string {
-	if p == short || p == outer {
+	if p == exact || p == short || p == outer {
 		// One more package than processors fills the time in which a test waits.
 		return []string{"-short", fmt.Sprint("-p=", processors+1)}
 	}
@@ -120,10 +122,13 @@ func (p part) flags(processors int) []string {
 }
 
 // inOrder returns the import paths of a plan, in the order in which their tests start.
-func inOrder(tests plan) []string {
+func (p part) inOrder(tests plan) []string {
 	var packages []string
 	for _, pkg := range tests {
 		packages = append(packages, pkg.ImportPath)
+	}
+	if p == short || p == outer {
+		slices.SortStableFunc(packages, func(a, b string) int { return startRank(a) - startRank(b) })
 	}
 	if i := slices.Index(packages, lastPackage); i >= 0 {
 		packages = append(slices.Delete(packages, i, i+1), lastPackage)

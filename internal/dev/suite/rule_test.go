@@ -40,10 +40,11 @@ func TestHelper(t *testing.T)      { slow() }
 func TestFakeTime(t *testing.T)    { synctest.Test(t, func(*testing.T) { Start() }) }
 func TestDrawn(t *testing.T)       { rapid.Check(t, nil) }
 func FuzzDrawnNodes(f *testing.F)  { rapid.Check(f, Start) }
+func TestGolden(t *testing.T)      { _ = *update }
 func Example()                     {}
 
 //farm:short
-func TestProof(t *testing.T) { Start() }
+func TestProof(t *testing.T) { Start(*update) }
 `
 
 func TestRule(t *testing.T) {
@@ -56,7 +57,9 @@ func TestRule(t *testing.T) {
 		t.Fatal(err)
 	}
 	for p, want := range map[part][]string{
-		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "Example", "TestProof"},
+		exact:  {"TestGolden"},
+		outer:  nil,
+		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "TestGolden", "Example", "TestProof"},
 		long:   {"TestGo", "TestVariable", "TestMethod", "TestHelper", "TestDrawn", "FuzzDrawnNodes"},
 		search: {"TestDrawn", "FuzzDrawnNodes"},
 	} {

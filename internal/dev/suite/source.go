@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 type source struct {
 	pkg   string                  // import path
 	tests []string                // names of the tests, examples and fuzz targets
+	files map[string]string       // base name of the file of each test
 	decls map[string]*declaration // by name; the name of a method begins with a period
 }
 
@@ -34,18 +36,18 @@ var (
 
 // readSource parses the test files of a package.
 func readSource(pkg string, files []string) (*source, error) {
-	s := &source{pkg: pkg, decls: map[string]*declaration{}}
+	s := &source{pkg: pkg, files: map[string]string{}, decls: map[string]*declaration{}}
 	for _, name := range files {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		if err != nil {
 			return nil, err
 		}
-		s.addFile(file)
+		s.addFile(filepath.Base(name), file)
 	}
 	return s, nil
 }
 
-func (s *source) addFile(file *ast.File) {
+func (s *source) addFile(base string, file *ast.File) {
 	imports := importNames(file)
 	for _, decl := range file.Decls {
 		switch decl := decl.(type) {
@@ -56,6 +58,7 @@ func (s *source) addFile(file *ast.File) {
 			}
 			if testName.MatchString(name) && name != "TestMain" {
 				s.tests = append(s.tests, name)
+				s.files[name] = base
 			}
 			s.add(name, decl.Doc, usesOf(decl, file, imports))
 		case *ast.GenDecl:

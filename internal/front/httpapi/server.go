@@ -5,7 +5,7 @@
 // docs/reference/openapi.yaml describes the routes.
 package httpapi
 
-//go:generate go test -run TestSchemas -update
+//go:generate go test -count=1 -vet=off -run TestSchemas -update
 
 import (
 	"context"

@@ -13,7 +13,7 @@ import (
 	"farm/namespace"
 )
 
-//go:generate go test -count=1 -run ^TestTypesFollowDeclarations$ . -update
+//go:generate go test -count=1 -vet=off -run ^TestTypesFollowDeclarations$ . -update
 
 var update = flag.Bool("update", false, "write the generated file anew")
 
