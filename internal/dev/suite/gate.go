@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// choice selects the long tests of a package that the gate runs. It has one of its two lists.
+// choice selects tests of a package. It has at most one of its two lists.
 type choice struct {
 	only   []string
 	except []string

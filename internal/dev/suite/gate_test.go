@@ -34,12 +34,17 @@ func TestTablesNameExistingTests(t *testing.T) {
 			t.Errorf("the part short has no test of %s", pkg)
 		}
 	}
-	inOuter := testsByPackage(t, outer)
-	for pkg, left := range leftToOuter {
+	inExact, inOuter := testsByPackage(t, exact), testsByPackage(t, outer)
+	for pkg, c := range exactChoices {
+		if len(inExact[pkg]) < max(1, len(c.only)) {
+			t.Errorf("the part exact has only %q of %s", inExact[pkg], pkg)
+		}
+	}
+	for pkg, left := range leftOut {
 		for _, name := range left {
 			_, err := os.Stat(filepath.Join(path.Base(pkg), name))
-			if err != nil && !slices.Contains(inOuter[pkg], name) {
-				t.Errorf("%s is neither a file of %s nor one of its tests in the part outer", name, pkg)
+			if err != nil && !slices.Contains(slices.Concat(inExact[pkg], inOuter[pkg]), name) {
+				t.Errorf("%s is neither a file of %s nor one of its tests in the parts exact and outer", name, pkg)
 			}
 		}
 	}

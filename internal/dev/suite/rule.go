@@ -42,9 +42,6 @@ var scaled = []string{
 // chosenSeed returns another seed in the part search.
 const chosenSeed = "farm/internal/dev/seeds.Chosen"
 
-// updateFlag is the variable of the flag -update, with which a test writes its golden file again.
-const updateFlag = "update"
-
 // fakeTime run a test in which waiting takes no time.
 var fakeTime = []string{"testing/synctest.Test", "farm/internal/dev/faketime.Test"}
 
@@ -86,8 +83,7 @@ func (s *source) partsOf(test string) ([]part, error) {
 	case isLong:
 		parts = []part{long, gate}
 	default:
-		isExact := reached[updateFlag] || slices.Contains(exactPackages, s.pkg)
-		parts = shortParts(s.isCore(test), isExact && !reachesAny(starters))
+		parts = s.shortParts(test)
 	}
 	if reachesAny(scaled) {
 		parts = append(parts, long, rest, search) // it must run at its full size somewhere
@@ -96,19 +92,6 @@ func (s *source) partsOf(test string) ([]part, error) {
 		parts = append(parts, search)
 	}
 	return parts, nil
-}
-
-// shortParts returns the parts of a short test.
-func shortParts(inCore, isExact bool) []part {
-	switch {
-	case inCore && isExact:
-		return []part{exact, short}
-	case inCore:
-		return []part{short}
-	case isExact:
-		return []part{exact}
-	}
-	return []part{outer}
 }
 
 // hasLongHelper reports whether one of the names has the directive //farm:long.

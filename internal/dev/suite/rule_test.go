@@ -40,11 +40,10 @@ func TestHelper(t *testing.T)      { slow() }
 func TestFakeTime(t *testing.T)    { synctest.Test(t, func(*testing.T) { Start() }) }
 func TestDrawn(t *testing.T)       { rapid.Check(t, nil) }
 func FuzzDrawnNodes(f *testing.F)  { rapid.Check(f, Start) }
-func TestGolden(t *testing.T)      { _ = *update }
 func Example()                     {}
 
 //farm:short
-func TestProof(t *testing.T) { Start(*update) }
+func TestProof(t *testing.T) { Start() }
 `
 
 func TestRule(t *testing.T) {
@@ -57,9 +56,7 @@ func TestRule(t *testing.T) {
 		t.Fatal(err)
 	}
 	for p, want := range map[part][]string{
-		exact:  {"TestGolden"},
-		outer:  nil,
-		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "TestGolden", "Example", "TestProof"},
+		short:  {"TestPlain", "TestOtherProgram", "TestShadow", "TestFakeTime", "TestDrawn", "Example", "TestProof"},
 		long:   {"TestGo", "TestVariable", "TestMethod", "TestHelper", "TestDrawn", "FuzzDrawnNodes"},
 		search: {"TestDrawn", "FuzzDrawnNodes"},
 	} {

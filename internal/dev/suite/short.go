@@ -25,8 +25,9 @@ var corePackages = []string{
 	"farm/scheduler/internal/placement",
 }
 
-// leftToOuter names the slowest tests and test files of the core packages. The part outer runs them.
-var leftToOuter = map[string][]string{
+// leftOut names the slowest tests and test files of the core packages. The parts exact and outer run them.
+var leftOut = map[string][]string{
+	"farm/examples": {"TestGoOfPages", "TestWrongUseOfDeclaration"},
 	"farm/replica": {
 		"attachments_large_test.go", "attachments_test.go", "backlog_test.go", "budget_test.go", "chunkfiles_test.go",
 		"keyring_test.go", "localchunks_test.go", "manyworkers_test.go", "memory_test.go", "relay_test.go",
@@ -38,12 +39,35 @@ var leftToOuter = map[string][]string{
 	},
 }
 
-// exactPackages check pages, released names and imports. The part exact has their short tests that start no node.
-var exactPackages = []string{"farm/compat", "farm/examples", "farm/internal/dev/layout"}
+// exactChoices selects the short tests of the part exact. "make check-generate" checks the other golden files.
+var exactChoices = map[string]choice{
+	"farm/compat":                   {},
+	"farm/examples":                 {except: []string{"TestReadme"}},
+	"farm/internal/dev/layout":      {},
+	"farm/internal/work/feature":    {},
+	"farm/internal/work/wording":    {},
+	"farm/namespace/internal/cases": {},
+	"farm/scheduler":                {only: []string{"TestAllRulesAreListed", "TestStoredText", "TestTranscripts"}},
+}
+
+// shortParts returns the parts of a short test.
+func (s *source) shortParts(test string) []part {
+	var parts []part
+	if chosen, ok := exactChoices[s.pkg]; ok && chosen.has(test) {
+		parts = append(parts, exact)
+	}
+	if s.isCore(test) {
+		parts = append(parts, short)
+	}
+	if parts == nil {
+		return []part{outer}
+	}
+	return parts
+}
 
 // isCore reports whether "make test" runs a short test.
 func (s *source) isCore(test string) bool {
-	left := leftToOuter[s.pkg]
+	left := leftOut[s.pkg]
 	isLeft := slices.Contains(left, test) || slices.Contains(left, s.files[test])
 	return slices.Contains(corePackages, s.pkg) && !isLeft
 }
