@@ -87,7 +87,9 @@ func TestManyFoldsWaitForOne(t *testing.T) {
 	s.end(ids[0], Success)
 	var got []string
 	for entries := 0; s.state.Job("j").Finished == 0; entries++ {
-		if n := s.state.namespaces.get("f"); n != nil && len(n.tasks) > MaxFoldsAhead || entries > 2000 {
+		n := s.state.namespaces.get("f")
+		isTooFarAhead := n != nil && len(n.tasks) > MaxFoldsAhead
+		if isTooFarAhead || entries > 2000 {
 			t.Fatalf("after %d entries: %+v", entries, n)
 		}
 		s.reload()

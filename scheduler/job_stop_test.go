@@ -154,7 +154,8 @@ func TestStopIsTheSameInEveryOrder(t *testing.T) {
 		s.resumeMap()
 		s.state.Step(&SealJob{ID: "j", Inputs: inputs})
 		folded = append(folded, s.runMap(rnd, missing(), inputs, nil)...)
-		if j := s.state.Job("j"); j.Finished == 0 || j.Cancelled || j.Done != inputs || folds && uint64(len(folded)) != inputs {
+		lacksFolds := folds && uint64(len(folded)) != inputs
+		if j := s.state.Job("j"); j.Finished == 0 || j.Cancelled || j.Done != inputs || lacksFolds {
 			t.Fatalf("seed %d: without failures, folded %v of %+v", seed, folded, j)
 		}
 	}

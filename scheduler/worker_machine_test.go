@@ -29,7 +29,9 @@ func machineUp(name string, has ...string) *WorkerUp {
 func (s *securedState) wantOn(worker string, ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
-		if t := s.state.Task(id); (t.State == Queued) != (worker == "") || t.State == Running && t.Worker != worker {
+		t := s.state.Task(id)
+		runsElsewhere := t.State == Running && t.Worker != worker
+		if (t.State == Queued) != (worker == "") || runsElsewhere {
 			s.t.Errorf("task %s is %v on %q, want %q", id, t.State, t.Worker, worker)
 		}
 	}
