@@ -90,7 +90,7 @@ func (m Message) send(function string, method any, args []any) string {
 	letter := host.Letter{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
-	if !reflect.ValueOf(options).IsZero() { // the workers of the sixth release know no options
+	if !reflect.ValueOf(options).IsZero() { // the workers of release 0.6 know no options
 		letter.Options = options
 	}
 	id, err := host.CurrentSender(function).Send(letter)

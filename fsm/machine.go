@@ -24,7 +24,7 @@ import (
 const (
 	stateFile      = "state.db"
 	restorePrefix  = "restore-"  // begins the name of a state file that Restore or Shrink is building
-	incomingPrefix = "incoming-" // begins the name of a snapshot that a release up to 6eb0433 was receiving
+	incomingPrefix = "incoming-" // begins the name of a snapshot that a release up to 0.2 was receiving
 
 	defaultFlushEvery   = 500 * time.Millisecond
 	defaultFlushRecords = 1 << 18

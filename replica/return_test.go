@@ -101,7 +101,7 @@ func (f tunnelFarm) startSleeper(name, addr string, old bool) *sleeper {
 	return w
 }
 
-// oldStream is the stream of a worker of the third release.
+// oldStream is the stream of a worker of release 0.3.
 type oldStream struct{ leaderstream.Stream }
 
 func (s oldStream) Send(m *api.FromWorker) error {

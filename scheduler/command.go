@@ -42,7 +42,7 @@ const (
 	cmdCounted         = 37 // number of inputs, then the Submit, Complete or SealJob to which it belongs
 	cmdReplace         = 38
 	cmdFoundCluster    = 39
-	cmdRaiseLevel      = 40 // the first command that release bd744d1 does not know
+	cmdRaiseLevel      = 40 // the first command that release 0.1 does not know
 	cmdOpenOrdered     = 41 // OpenJob for an ordered job
 	cmdSetShift        = 42
 	cmdLargeResult     = 43 // manifest, then the Complete to which it belongs

@@ -19,7 +19,7 @@ import "farm/internal/wire"
 //
 // A build refuses states, snapshots and log entries above NewestLevel before it changes anything.
 const (
-	// FirstLevel is the level of a new state. It has all rules of release bd744d1.
+	// FirstLevel is the level of a new state. It has all rules of release 0.1.
 	FirstLevel = 1
 	// NewestLevel is the highest level that this build supports. No release has it yet.
 	NewestLevel = 9

@@ -119,7 +119,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 }
 
 // nameSubmission names a submission in messages. Messages are part of the state, so a
-// submission without options must keep the name that release bd744d1 gives it.
+// submission without options must keep the name that release 0.1 gives it.
 func nameSubmission(i int, c *Submit) string {
 	if c.Options.None() {
 		return fmt.Sprintf("submission %d", i+1)

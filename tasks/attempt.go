@@ -29,7 +29,7 @@ type Attempt struct {
 	Handler string            // name of the handler
 	Args    map[string]string // arguments of the task
 	// Last reports that no retry is left: if this attempt fails, the task fails for good. It is
-	// always false if the nodes run release bd744d1.
+	// always false if the nodes run release 0.1.
 	Last bool
 	// Scheduled is the time for which a schedule submitted the task, or the time of Client.RunSchedule. It is zero
 	// for other tasks.

@@ -26,7 +26,7 @@ func (v version) flags() []string {
 	isSet := map[string]bool{
 		"--cpus": i.CPUs > 0, "--memory": i.Memory > 0, "--slots": i.Slots > 0,
 		"the type in --ns": i.Type != "",
-		"all files":        i.SharedBytes > 0, // a version of the seventh release does not know their names
+		"all files":        i.SharedBytes > 0, // a version of release 0.7 does not know their names
 	}
 	for flag := range isSet {
 		if isSet[flag] {
@@ -51,7 +51,7 @@ func flagsForKeys[V any](flag string, values map[string]V) []string {
 // droppedSettings returns a warning if the next version lacks settings of the present one.
 func droppedSettings(present, next version) []string {
 	kept := next.flags()
-	// In a rollback to a version of the seventh release, absent names do not mean absent files.
+	// In a rollback to a version of release 0.7, absent names do not mean absent files.
 	hasUnnamedFiles := len(next.description.Flags) == 0 && next.GetProgram().GetAttached().GetShared() != nil
 	dropped := slices.DeleteFunc(present.flags(), func(flag string) bool {
 		_, isKept := slices.BinarySearch(kept, flag)

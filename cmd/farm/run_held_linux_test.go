@@ -80,7 +80,7 @@ func runDevUntil(t *testing.T, u user, message string) {
 func TestKilledJobWaitsForItsUser(t *testing.T) {
 	t.Parallel()
 	needSandbox(t)
-	const released = 4 // at this level, the data are as the fourth release writes them
+	const released = 4 // at this level, the data are as release 0.4 writes them
 	for name, c := range map[string]struct {
 		level  int
 		resume func(*testing.T, user)

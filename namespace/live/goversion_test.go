@@ -17,7 +17,7 @@ import (
 	"farm/namespace/value"
 )
 
-// The tests in this file have the same expectations for every Go version. Release 6eb0433, built
+// The tests in this file have the same expectations for every Go version. Release 0.2, built
 // with Go 1.26, has written their files in testdata, which must never change.
 
 // versionCases use what differs between Go 1.26 and Go 1.27.
@@ -88,7 +88,7 @@ func (C) MarshalJSON() ([]byte, error) { return []byte("0"), nil }`,
 		use: `[]any{C(1), "a\u2028", map[any]int{"a": 1}, map[*int]int{}}`, want: `[0,"a\u2028",[["a",1]],[]]`, vmOnly: true},
 }
 
-// releasedItems returns the namespaces that release 6eb0433 has stored, by engine and case.
+// releasedItems returns the namespaces that release 0.2 has stored, by engine and case.
 func releasedItems(t *testing.T) (all map[string]ns.Items) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/go1.26-items.json")

@@ -35,7 +35,7 @@ func TestKeysThatDifferOnlyInTheirTypeAreRefused(t *testing.T) {
 	wantJSON(t, reloaded(t, l), "len(m)", "0")
 }
 
-// Workers of the fourth release fail if a variable mentions such a type.
+// Workers of release 0.4 fail if a variable mentions such a type.
 func TestInheritedMethodsAreStoredWithoutTheType(t *testing.T) {
 	l := newOn(t, "yaegi", LoadOptions{})
 	defer l.Close()

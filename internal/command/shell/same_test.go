@@ -10,7 +10,7 @@ import (
 )
 
 // The word "type" makes the functions of a script portable. With another word in its place, the script gets the command line that
-// release c3fa948 has written for both.
+// release 0.4 has written for both.
 func TestSameCommandAfterAnotherRewriting(t *testing.T) {
 	line := func(script, value string) []string {
 		t.Helper()

@@ -110,7 +110,7 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	e := *failure
 	if e.Kind == "compile" {
-		return describe(fmt.Errorf("%s\nIf a worker runs an older version of farm, upgrade it: %%map needs this version", e.Message))
+		return describe(fmt.Errorf("%s\nIf a worker runs an older version of farm, upgrade it: %%map needs release 0.4 or later", e.Message))
 	}
 	if value, stack, ok := wording.SplitPanic(e.Message); ok {
 		e.Kind, e.Message, e.Stack = "panic", value, stack

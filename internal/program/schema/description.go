@@ -49,7 +49,7 @@ type Method struct {
 	Name     string
 	Params   []Ref `json:",omitempty"` // without the receiver and a first context
 	Variadic bool  `json:",omitempty"`
-	// The descriptions of the seventh release lack the following fields.
+	// The descriptions of release 0.7 lack the following fields.
 	Results   []Ref  `json:",omitempty"` // without a final error
 	Signature string `json:",omitempty"` // for people, such as "(n int) error". The client adds it
 }

@@ -83,7 +83,7 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 }
 
 // tableOrLines returns the format of a file that is named like a table and begins with line.
-// Such a file holds JSON Lines if the first release of farm wrote it.
+// Such a file holds JSON Lines if release 0.1 wrote it.
 func (r *Reader) tableOrLines(t *textBuffer, line []byte, format Format, o *ReaderOptions) Format {
 	if !json.Valid(line) || line[0] == '"' || o.Header != 0 {
 		return format

@@ -67,7 +67,7 @@ type ReaderOptions struct {
 	Command    Command   // nil unless the records become the arguments of a command
 	KeepSpaces bool      // the texts of a workbook or Parquet file keep the spaces around them
 	GoValues   bool      // the records become Go values even without a Type, so a number in them becomes a float64
-	// AsStored gives the records that the third release gave, so that its jobs can continue. Texts keep their
+	// AsStored gives the records that release 0.3 gave, so that its jobs can continue. Texts keep their
 	// spaces, a command gets no empty cells of columns without a name, and the values of JSON are not converted. See also SourceOptions.AsStored.
 	AsStored  bool
 	Arrays    Arrays

@@ -63,7 +63,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Only the kinds of the first release may go without a stated name and a level.
+// Only the kinds of release 0.1 may go without a stated name and a level.
 func TestLaterKindsAreStated(t *testing.T) {
 	for _, k := range All[2:] {
 		if k.Stated() == "" || k.Level < 3 || k.Has(HandlerName) || k.Right == ByHandler {

@@ -103,7 +103,7 @@ func (n *Sender) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// oldLeaderApplied is LeaderApplied for a leader that may run release bd744d1, which confirms its
+// oldLeaderApplied is LeaderApplied for a leader that may run release 0.1, which confirms its
 // index only as part of a status.
 func (n *Sender) oldLeaderApplied(ctx context.Context) uint64 {
 	c, err := n.peers.Conn(n.store.LeaderAPI())

@@ -95,7 +95,7 @@ func (n *Guard) explainRefusal(_ any, s grpc.ServerStream) error {
 	}
 	refusal := PeerOf(s.Context()).Refusal
 	if method, _ := grpc.MethodFromServerStream(s); method == api.Farm_Do_FullMethodName && errors.Is(refusal, ErrNoToken) {
-		// After the error of a stream, clients of release bd744d1 try again for half a minute. They
+		// After the error of a stream, clients of release 0.1 try again for half a minute. They
 		// show the error of a call at once, and they number their calls from 1.
 		m := &api.Replies{}
 		for seq := range uint64(refusedCalls) {

@@ -32,7 +32,7 @@ func (c *exchange) noteTemp(body []byte) error {
 	return nil
 }
 
-// lastingSign is the name of a source file. It is in the programs that release c3fa948 has built, and in none of release 0959399.
+// lastingSign is the name of a source file. It is in the programs that release 0.4 has built, and in none of release 0.3.
 const lastingSign = "/program/host/goroutines.go"
 
 // expectsEmptiedTemp reports whether a program that does not renew TMPDIR itself relies on the worker to empty it. Both

@@ -17,7 +17,7 @@ import (
 func (a *actions) secureCommand() *cli.Command {
 	return &cli.Command{
 		Name: "secure", Usage: "secure an open farm while it runs", UsageText: "farm secure [--mixed] [flags]",
-		Description: "All nodes must run this version of farm. They change to TLS without a restart, and keep their command lines. " +
+		Description: "All nodes must run farm 0.2 or later. They change to TLS without a restart, and keep their command lines. " +
 			"The command prints the first token, which has the role admin, and logs you in with it. A secured farm cannot be opened again.\n\n" +
 			"Clients without a token lose their connections. To avoid that, use --mixed first, give a token to each client, and then " +
 			"run the command again without the flag.",
@@ -62,7 +62,7 @@ func (a *actions) runSecure(ctx context.Context, client *tasks.Client, mixed boo
 func (a *actions) createFirstToken(ctx context.Context, open *tasks.Client) (*tasks.Client, error) {
 	text, err := open.Secure(ctx)
 	if errors.Is(err, tasks.ErrInvalid) { // the leader does not know the call
-		return nil, fmt.Errorf("%w: the farm cannot be secured until all nodes are upgraded to this version", tasks.ErrConflict)
+		return nil, fmt.Errorf("%w: the farm cannot be secured until all nodes are upgraded to release 0.2 or later", tasks.ErrConflict)
 	}
 	if err != nil {
 		return nil, err

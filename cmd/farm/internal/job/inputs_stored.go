@@ -14,7 +14,7 @@ import (
 )
 
 // continueAsStored returns the map that continues a job whose files were read with records.ReaderOptions.AsStored, as
-// the third release reads them. It returns nil if the existing job has other inputs than these.
+// release 0.3 reads them. It returns nil if the existing job has other inputs than these.
 func (o *jobOptions) continueAsStored(ctx context.Context, conn *connect.Connection) *tasks.MapRun {
 	if o.inputs.once || o.inputs.sweep.given() {
 		return nil

@@ -18,7 +18,7 @@ type protoField struct {
 	oneof string
 }
 
-// isMessage reports whether a type is a message. It does not need Type.Message, which the seventh release lacks.
+// isMessage reports whether a type is a message. It does not need Type.Message, which release 0.7 lacks.
 func isMessage(t schema.Type) bool {
 	hasFields := fieldNamed(t, "unknownFields") != nil && fieldNamed(t, "sizeCache") != nil
 	return hasFields || t.Kind == schema.KindProtobuf
@@ -87,7 +87,7 @@ func (c *comparison) compareMessages(s step) bool {
 	return true
 }
 
-// targetOf returns the field that receives a stored field, or nil. The descriptions of the seventh release have no numbers.
+// targetOf returns the field that receives a stored field, or nil. The descriptions of release 0.7 have no numbers.
 func (c *comparison) targetOf(f protoField, targets []protoField) *protoField {
 	byName := findField(targets, func(g protoField) bool { return g.Name == f.Name })
 	keepsType := byName != nil && c.protoShape(f.Type) == c.protoShape(byName.Type)

@@ -16,7 +16,7 @@ func changedResults(d *schema.Description, old schema.Struct, now *schema.Struct
 		if m == nil || len(was.Results) == 0 { // a caller that expects no result ignores a new one
 			continue
 		}
-		if m.Signature == "" { // a rollback to a version of the seventh release, whose results are unknown
+		if m.Signature == "" { // a rollback to a version of release 0.7, whose results are unknown
 			continue
 		}
 		if harm := harmToCallers(d, was.Results, m.Results); harm != "" {

@@ -18,7 +18,7 @@ const (
 type comparison struct {
 	*schema.Description      // has the types of both versions
 	forArguments        bool // the values can be JSON, and nothing may be discarded
-	// linkedPackage is set for a rollback to a program of the seventh release, which links the unused structs of only this
+	// linkedPackage is set for a rollback to a program of release 0.7, which links the unused structs of only this
 	// package. It is a prefix of Type.Text.
 	linkedPackage string
 

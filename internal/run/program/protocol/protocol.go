@@ -64,7 +64,7 @@ const (
 
 // Events in FrameTemp.
 const (
-	TempHidden      = 1 // from now on, TMPDIR lacks files that earlier calls have left; only from programs of release 0556f48
+	TempHidden      = 1 // from now on, TMPDIR lacks files that earlier calls have left; only from programs of release 0.5
 	TempEndsProcess = 2 // the process ends, because it cannot keep such files from the next call
 )
 

@@ -57,7 +57,7 @@ var fieldwiseTypes = map[reflect.Type]bool{
 	reflect.TypeFor[json.SyntaxError](): true,
 }
 
-// extendedTypes are further types of this kind. The first release of farm refuses them, and also
+// extendedTypes are further types of this kind. Release 0.1 refuses them, and also
 // describes them as refused inside the description of other types. Variables that contain no
 // values of these types keep that description, so that nodes of that release can read them.
 var extendedTypes = func() map[reflect.Type]bool {

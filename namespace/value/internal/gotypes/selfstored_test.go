@@ -117,7 +117,7 @@ func TestWarningOfAMethodWithoutTheTag(t *testing.T) {
 	}
 }
 
-// The seventh release sends each argument in the form of a declared variable, and reads no mixed form.
+// Release 0.7 sends each argument in the form of a declared variable, and reads no mixed form.
 func TestFormsMixOnlyToSaveAField(t *testing.T) {
 	type batch[T any] struct {
 		orders map[string][]*cachedOrder

@@ -12,7 +12,7 @@ import (
 // lack fields. A variable needs one form for all values of its type. An argument or a result does not, so it uses such a
 // method only if its fields cannot travel.
 //
-// Programs and clients of the seventh release read a value in which all such types use their methods, or in which no type
+// Programs and clients of release 0.7 read a value in which all such types use their methods, or in which no type
 // stores itself. So a value mixes the two forms only if the methods would lose a field.
 
 // storesItselfUnasked reports whether a plan uses a MarshalBinary for which no tag asks.
