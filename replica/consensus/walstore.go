@@ -73,7 +73,14 @@ func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
 			err = fmt.Errorf("decoding failed: %v", p)
 		}
 	}()
-	return s.WAL.GetLog(index, l)
+	err = s.WAL.GetLog(index, l)
+	if errors.Is(err, os.ErrClosed) {
+		// A reader holds only its own version of raft-wal's list of segments. A cut of a later version
+		// can therefore close the segment during the read. The log is sound, and the present list
+		// shows whether the entry is gone or replaced.
+		return s.WAL.GetLog(index, l)
+	}
+	return err
 }
 
 // DeleteRange implements raft.LogStore. When raft deletes the end of the log, which can happen at
