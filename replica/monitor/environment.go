@@ -155,9 +155,6 @@ func (e environment) endpoint() string {
 		e.log.Warn("this node ignores the OTLP endpoint in its environment, and sends no traces", "because", err)
 		return ""
 	}
-	if protocol == "http/json" {
-		e.log.Warn("this node sends traces as http/protobuf, because it lacks the protocol http/json")
-	}
 	if own == "" {
 		u.Path = strings.TrimSuffix(u.Path, "/") + tracesPath
 	}

@@ -66,7 +66,7 @@ func TestEndpointFromVariables(t *testing.T) {
 		{"TRACES_EXPORTER=otlp", "http://localhost:4318/v1/traces", false},
 		{base + "X_PROTOCOL=GRPC", "", true},
 		{base + "X_PROTOCOL=grpc X_TRACES_PROTOCOL=http/protobuf", complete, false},
-		{base + "X_PROTOCOL=http/json", complete, true},
+		{base + "X_PROTOCOL=http/json", complete, false},
 	} {
 		setOnly(t, strings.Fields(c.variables)...)
 		var log strings.Builder
@@ -129,6 +129,25 @@ func TestVariablesReachTheCollector(t *testing.T) {
 		}
 	}
 	if strings.Count(log, "\n") != 1 || !strings.Contains(log, "TRACES_HEADERS") || !strings.Contains(log, "entry 1 ") {
+		t.Errorf("log: %s", log)
+	}
+}
+
+func TestProtocolAndQueryOfTheEndpoint(t *testing.T) {
+	seen := make(chan string, 16)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		seen <- r.RequestURI + " " + r.Header.Get("Content-Type")
+	}))
+	defer server.Close()
+	setOnly(t, "X_ENDPOINT="+server.URL+"?key=secret", "X_PROTOCOL=http/json")
+	log, err := export(t, "", true)
+	if err != nil || len(seen) == 0 {
+		t.Fatalf("%v, log: %s", err, log)
+	}
+	if got := <-seen; got != "/v1/traces application/json" {
+		t.Errorf("the collector got %s", got)
+	}
+	if !strings.Contains(log, "OTEL_EXPORTER_OTLP_HEADERS") || strings.Contains(log, "secret") {
 		t.Errorf("log: %s", log)
 	}
 }

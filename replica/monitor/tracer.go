@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -85,6 +86,9 @@ func NewTracer(c TraceConfig, node, version string, logTime func() int64, log *s
 		attribute.String("service.instance.id", node), attribute.String("service.version", version)), resource.WithFromEnv())
 	if err != nil { // the variable may be meant for other programs, so it must not stop a node
 		log.Warn("traces lack a part of OTEL_RESOURCE_ATTRIBUTES", "because", err)
+	}
+	if strings.Contains(c.Endpoint, "?") { // the log must not show the query, which often has a key
+		log.Warn("this node sends traces without the query of their endpoint: put keys into OTEL_EXPORTER_OTLP_HEADERS")
 	}
 	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(c.Endpoint)}
 	if c.env.tls != nil || !c.encrypted() { // the SDK refuses http:// if the environment has a certificate
