@@ -214,6 +214,7 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 //
 // Tasks with the same Namespace join its line in the order of list, also if the leader changes meanwhile. So if the farm has
 // no room for one of them, it does not get the later ones. Other tasks can arrive in any order.
+// A task that repeats a unique key of the list can be a duplicate even if the first task ends during the call.
 func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, error) {
 	calls := make([]*api.Call, len(list))
 	for i := range list {

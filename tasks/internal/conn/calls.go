@@ -68,7 +68,7 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 // DoAll makes many short calls and waits for all answers. Submissions to the same namespace keep their order. It calls
 // each for every successful answer, one at a time, on any goroutine. The error is a *CallError for the first failed call.
 func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	if countIndependent(calls) < len(calls) {
+	if shareNamespace(calls) {
 		return c.doInOrder(ctx, calls, each)
 	}
 	return firstError(c.doAtOnce(ctx, calls, each), len(calls))

@@ -5,19 +5,22 @@ import (
 	"errors"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
 	"farm/internal/work/feature"
 )
 
-// Unanswered calls can overtake each other when the leader changes or is overloaded, but a namespace runs its tasks in the order
-// of their submission. So each submission names the new task before it in its namespace, and the farm refuses one that comes too
-// early. A further round repeats those. A farm without that feature gets rounds with one task for each namespace.
+// Unanswered calls can overtake each other when the leader changes or is overloaded, but a namespace
+// runs its tasks in the order of their submission. So each submission names the task that it follows
+// (ordered_chain.go), and the farm refuses one that comes too early. A further round repeats those.
+// A farm without that feature gets one task of each namespace at a time (ordered_waves.go).
 
 // sequence is a list of submissions of which some share a namespace.
 type sequence struct {
-	calls  []*api.Call
+	conn      *Conn
+	calls     []*api.Call
+	each      func(i int, r *api.Reply)
+	canFollow bool
+
 	failed []error         // for each call
 	old    []bool          // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
 	halted map[string]bool // namespaces with a task that the caller may repeat, and that later ones must not pass
@@ -25,43 +28,79 @@ type sequence struct {
 
 // doInOrder is DoAll for a sequence.
 func (c *Conn) doInOrder(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	s := sequence{calls: calls, failed: make([]error, len(calls)), old: make([]bool, len(calls)), halted: map[string]bool{}}
 	canFollow, err := c.Has(ctx, feature.Following)
+	s := sequence{
+		conn: c, calls: calls, each: each, canFollow: canFollow,
+		failed: make([]error, len(calls)), old: make([]bool, len(calls)), halted: map[string]bool{},
+	}
 	if canFollow {
 		err = c.findOld(ctx, calls, s.old)
 	}
 	if err != nil {
 		return &CallError{Calls: len(calls), Err: err}
 	}
-	pending := make([]int, len(calls))
-	for i := range pending {
-		pending[i] = i
-	}
-	for size := len(calls); len(pending) > 0; {
-		round := pending[:min(size, len(pending))]
-		sent := s.chain(round)
-		if !canFollow {
-			sent = sent[:countIndependent(sent)]
-		}
-		errs := c.doAtOnce(ctx, sent, func(i int, r *api.Reply) { each(round[i], r) })
-		halted := len(s.halted)
-		again := s.settle(round, sent, errs)
-		if last := len(errs) - 1; last < len(sent)-1 { // that call could not start
-			s.failed[round[last]] = errs[last]
+	for _, part := range s.parts() {
+		if !s.submit(ctx, part) {
 			break
+		}
+	}
+	return firstError(s.failed, len(calls))
+}
+
+// parts returns the indexes of the calls, in groups that can be in flight together.
+func (s *sequence) parts() [][]int {
+	if !s.canFollow {
+		return waves(s.calls)
+	}
+	all := make([]int, len(s.calls))
+	for i := range all {
+		all[i] = i
+	}
+	return [][]int{all}
+}
+
+// submit sends calls in rounds, and reports whether the farm has decided on all of them.
+func (s *sequence) submit(ctx context.Context, pending []int) bool {
+	isHalted := func(i int) bool { return s.halted[s.calls[i].GetSubmit().Namespace] }
+	pending = slices.DeleteFunc(pending, isHalted)
+	size := len(pending)
+	for isFirstRound := true; len(pending) > 0; isFirstRound = false {
+		round := s.newRound(pending[:min(size, len(pending))])
+		if s.canFollow {
+			s.chain(round, isFirstRound)
+		}
+		errs := s.send(ctx, round)
+		halted := len(s.halted)
+		again := s.settle(round, errs)
+		if last := len(errs) - 1; last < len(round)-1 { // that call could not start
+			s.failed[round[last].index] = errs[last]
+			return false
 		}
 		if slices.ContainsFunc(errs, isUnanswered) {
-			break
+			return false
 		}
-		settled := len(sent) - len(again)
+		settled := len(round) - len(again)
 		pending = pending[settled:]
 		copy(pending, again)
 		if len(s.halted) > halted {
-			pending = slices.DeleteFunc(pending, func(i int) bool { return s.halted[calls[i].GetSubmit().Namespace] })
+			pending = slices.DeleteFunc(pending, isHalted)
 		}
-		size = 4 * settled // if every round had all remaining calls, many refusals would take quadratic time
+		// If every round had all remaining calls, many refusals would take quadratic time.
+		size = max(4*settled, len(round)/2)
 	}
-	return firstError(s.failed, len(calls))
+	return true
+}
+
+// send is doAtOnce for a round.
+func (s *sequence) send(ctx context.Context, round []*link) []error {
+	calls := make([]*api.Call, len(round))
+	for k, l := range round {
+		calls[k] = l.call
+	}
+	return s.conn.doAtOnce(ctx, calls, func(k int, r *api.Reply) {
+		round[k].task = r.GetTask().GetId()
+		s.each(round[k].index, r)
+	})
 }
 
 // findOld marks the submissions whose ID the farm or an earlier one of them has.
@@ -80,34 +119,25 @@ func (c *Conn) findOld(ctx context.Context, calls []*api.Call, old []bool) error
 	return nil
 }
 
-// chain returns copies of the calls with these indexes, each with the task that it follows.
-func (s *sequence) chain(round []int) []*api.Call {
-	copies := make([]*api.Call, len(round)) // the connection may still read the calls of an earlier round
-	last := map[string]string{}
-	for k, i := range round {
-		copies[k] = proto.CloneOf(s.calls[i])
-		task := copies[k].GetSubmit()
-		task.Follows = last[task.Namespace]
-		if task.Namespace != "" && !s.old[i] {
-			last[task.Namespace] = task.Id
-		}
-	}
-	return copies
-}
-
-// settle notes the errors of a round, and returns the indexes of the calls that need another one. The first call never does.
-func (s *sequence) settle(round []int, sent []*api.Call, errs []error) (again []int) {
+// settle notes the errors of a round, and returns the indexes of the calls that need another one.
+// The first call never does.
+func (s *sequence) settle(round []*link, errs []error) (again []int) {
 	for k, err := range errs {
-		task := sent[k].GetSubmit()
+		l, task := round[k], round[k].call.GetSubmit()
 		needsOthers := task.Follows != "" || len(task.After) > 0
-		if k > 0 && needsOthers && errors.Is(err, ErrNotFound) {
-			again = append(again, round[k])
-			continue
-		}
-		s.failed[round[k]] = err
+		isEarly := k > 0 && needsOthers && errors.Is(err, ErrNotFound)
 		isPassing := RefusedFor(err, api.Reason_NO_ROOM) || RefusedFor(err, api.Reason_MISSING_CHUNKS)
-		if isPassing && task.Namespace != "" {
-			s.halted[task.Namespace] = true
+		isDuplicate := l.original != nil && l.original.task != ""
+		switch {
+		case isDuplicate && (isEarly || isPassing):
+			s.each(l.index, &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: l.original.task}}})
+		case isEarly:
+			again = append(again, l.index)
+		default:
+			s.failed[l.index] = err
+			if isPassing && task.Namespace != "" {
+				s.halted[task.Namespace] = true
+			}
 		}
 	}
 	return again
@@ -118,15 +148,15 @@ func isUnanswered(err error) bool {
 	return errors.Is(err, ErrTimeout) || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, context.Canceled)
 }
 
-// countIndependent returns the number of calls before the first one that submits to the same namespace as an earlier one.
-func countIndependent(calls []*api.Call) int {
+// shareNamespace reports whether two of the calls submit to the same namespace.
+func shareNamespace(calls []*api.Call) bool {
 	seen := map[string]bool{}
-	for i, call := range calls {
+	for _, call := range calls {
 		name := call.GetSubmit().GetNamespace()
 		if name != "" && seen[name] {
-			return i
+			return true
 		}
 		seen[name] = true
 	}
-	return len(calls)
+	return false
 }

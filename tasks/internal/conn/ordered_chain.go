@@ -1,0 +1,86 @@
+package conn
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+)
+
+// In a chain, each submission follows the last one before it that is expected to create a task.
+//
+// A submission that repeats the unique key of an earlier one is expected to create none. In the list
+// A, B, C, where A and B share a key, C therefore follows A. But A can end before B arrives, and B
+// would then join the line behind C. To prevent that, B follows itself: the farm checks it and can
+// call it a duplicate, but never creates its task. If the key is free again, B still counts as a
+// duplicate of A, as if both had arrived at the same moment. If the farm refuses A, it also refuses
+// C, and B takes the place of A in the next round.
+
+// sharedChain names the chain of all namespaces that have a unique key in common with another one.
+// It lets the tasks behind a duplicate depend on an original in another namespace.
+const sharedChain = "*"
+
+// link is a submission in one round.
+type link struct {
+	index    int       // in sequence.calls
+	call     *api.Call // a copy, because the connection may still read the calls of an earlier round
+	original *link     // the submission whose unique key it repeats; can be nil
+	task     string    // the ID in the farm's answer; empty after an error
+}
+
+// newRound returns the calls with these indexes, without any order.
+func (s *sequence) newRound(indexes []int) []*link {
+	round := make([]*link, len(indexes))
+	for k, i := range indexes {
+		round[k] = &link{index: i, call: proto.CloneOf(s.calls[i])}
+	}
+	return round
+}
+
+// chain gives each submission of a round the task that it follows.
+func (s *sequence) chain(round []*link, isFirstRound bool) {
+	sharesKeys := namespacesSharingKeys(round)
+	last := map[string]string{}     // by chain
+	originals := map[string]*link{} // by unique key
+	for _, l := range round {
+		task := l.call.GetSubmit()
+		chain := task.Namespace
+		if sharesKeys[chain] {
+			chain = sharedChain
+		}
+		if chain == "" {
+			continue
+		}
+		original := originals[task.Unique.GetKey()]
+		if original != nil && original.call.GetSubmit().Id != task.Id {
+			l.original, task.Follows = original, task.Id
+			continue
+		}
+		task.Follows = last[chain]
+		if s.old[l.index] {
+			continue
+		}
+		last[chain] = task.Id
+		// An idle farm starts a task at once, and so frees such a key before the next submission.
+		mayBeFreeAtOnce := isFirstRound && task.Unique.GetWhile() == "queued"
+		if task.Unique.GetKey() != "" && !mayBeFreeAtOnce {
+			originals[task.Unique.Key] = l
+		}
+	}
+}
+
+// namespacesSharingKeys returns the members of sharedChain. The name "" stands for all private tasks.
+func namespacesSharingKeys(round []*link) map[string]bool {
+	sharing := map[string]bool{}
+	namespaces := map[string]string{} // by unique key
+	for _, l := range round {
+		task := l.call.GetSubmit()
+		if task.Unique == nil {
+			continue
+		}
+		if other, seen := namespaces[task.Unique.Key]; seen && other != task.Namespace {
+			sharing[other], sharing[task.Namespace] = true, true
+		}
+		namespaces[task.Unique.Key] = task.Namespace
+	}
+	return sharing
+}
