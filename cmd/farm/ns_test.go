@@ -50,7 +50,7 @@ func TestExecInMany(t *testing.T) {
 	run := func(args ...string) commandResult { t.Helper(); return farmCommand(t.Context(), t, f, "", args...) }
 	run("exec", "a", "1 // value 5").check(t, 0, "5\n", "")
 	run("exec", "b,a,b", "1 // print hello\n// value 5").check(t, 0, "b: hello\nb: 5\na: hello\na: 5\n", "")
-	run("exec", "b,a", "1 // fail panic no").check(t, 1, "", "b: panic: no\nb: \tat cell:2:3\nfarm: the same error in a\nfarm: not changed: b,a\n")
+	run("exec", "b,a", "1 // fail panic no").check(t, 1, "", "b: panic: no\nb: \tat cell:2:3\na: panic: no\na: \tat cell:2:3\nfarm: not changed: b,a\n")
 }
 
 // An import restores the exported items. Other files are refused before the command

@@ -21,7 +21,7 @@ func TestStepsOnARealFarm(t *testing.T) {
 	want(0, "", "", "exec", "--id", "one", "--timeout", "2h", "c0", "d = 1")
 	want(0, "2h0m0s\n", "", "task", "show", "-o", "{{.timeout}}", "one")
 
-	want(1, "", "farm: the same error in c2\nfarm: changed: c0; not changed: c{1..2}\n"+
+	want(1, "", "farm: changed: c0; not changed: c{1..2}\n"+
 		"farm: to complete the step: farm exec --id s --resume 'c{1..2}' --messages --priority 1 'c{0..2}' 'n += 1/d'\n",
 		"exec", "--messages", "--id=s", "--priority", "1", "c*", "n += 1/d")
 	for range 2 {

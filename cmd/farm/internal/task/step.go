@@ -137,7 +137,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 		a.farm.WarnLocalFarmStops(conn)
 	}
 	if err != nil {
-		a.reportIncomplete(report, group, o, t.ID != "")
+		out.reportIncomplete(report, group, t.ID != "")
 	}
 	switch {
 	case len(out.failed) > 0:
@@ -149,13 +149,16 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 }
 
 // reportIncomplete says where a step has taken effect, and how to complete it.
-func (a *actions) reportIncomplete(report *tasks.StepReport, group *tasks.View, o *stepOptions, hasOwnID bool) {
+func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.View, hasOwnID bool) {
 	for _, line := range view.FailedMessages(report.Messages.Failed) {
-		a.io.Message("%s", line)
+		s.io.Message("%s", line)
 	}
-	a.io.Message("%s", view.StepEffects(report))
+	s.io.Message("%s", view.StepEffects(report))
+	if s.hasConflict() { // the command would complete the earlier step with other code
+		return
+	}
 	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it
 		// The command has no pattern, because that can match other namespaces later.
-		a.io.Message("to complete the step: %s", o.completion(report, view.Selection(group.Names())))
+		s.io.Message("to complete the step: %s", s.options.completion(report, view.Selection(group.Names())))
 	}
 }

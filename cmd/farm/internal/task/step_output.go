@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -20,7 +21,8 @@ import (
 // parallelRemovals is the number of tasks with typos that a step removes at the same time.
 const parallelRemovals = 256
 
-// stepOutput shows the results of a step. An error that neighbours share appears once.
+// stepOutput shows the results of a step. On a terminal, an error that neighbours share appears
+// once. In a pipe or file, each failed namespace has its own lines, because scripts read them.
 type stepOutput struct {
 	*actions
 	conn     *connect.Connection
@@ -98,7 +100,7 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 
 // repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.
 func (s *stepOutput) repeats(ns, text string) bool {
-	if text == s.lastShown {
+	if s.io.ErrTerm && text == s.lastShown {
 		s.repeated = append(s.repeated, ns)
 		return true
 	}
@@ -117,6 +119,14 @@ func (s *stepOutput) showRepeated() {
 func (s *stepOutput) end() {
 	_ = s.typos.Wait() // its functions return no errors
 	s.showRepeated()
+}
+
+// hasConflict reports whether the farm has refused a task, because its ID belongs to other work.
+func (s *stepOutput) hasConflict() bool {
+	return slices.ContainsFunc(s.failed, func(err error) bool {
+		_, hasRun := errors.AsType[*tasks.TaskError](err)
+		return !hasRun && errors.Is(err, tasks.ErrConflict)
+	})
 }
 
 func hasOutput(info *tasks.Info) bool {
