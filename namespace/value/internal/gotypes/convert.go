@@ -56,7 +56,7 @@ func (m Mode) Decode(c codec.Codec, unit []byte, index int, to codec.Root) error
 	return m.DecodeAndWarn(c, unit, index, to, nil)
 }
 
-// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if it converts between text and bytes as base64.
+// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if the value may surprise its user.
 func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root, warn func(message string)) (err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(unit, index, valuejson.MarshalOptions{})
@@ -75,7 +75,11 @@ func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root
 			return nil
 		}
 	}
-	return m.decodeSelfStored(c, p, to, warn)
+	err = m.decodeSelfStored(c, p, to, warn)
+	if err == nil && m == Exact && warn != nil {
+		warnOfSkippedMethods(p, to.Value, warn)
+	}
+	return err
 }
 
 func (m Mode) decode(c codec.Codec, p part, to codec.Root, warn func(string)) error {

@@ -166,11 +166,8 @@ func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(s
 		err = m.decode(c, p, to, warn)
 		warnOfUnaskedMethods(pl.SingleTable().Plans, warn)
 	}
-	lacksText := func(pl *codec.Plan) bool {
-		return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
-	}
 	if codec.Caught(func() { decodeAs(sent) }) != nil {
-		decodeAs(planByFields(own, lacksText))
+		decodeAs(planByFields(own, p.lacksText))
 	}
 	return err
 }
