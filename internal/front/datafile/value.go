@@ -47,6 +47,7 @@ func (v *Value) ReadAs(variable *records.Type) {
 		v.JSONType, v.Type = variable, ElementType(variable)
 		return
 	}
+	v.NamesMisfit = true
 	v.isList, v.Type = v.HoldsList(), ElementType(variable)
 	if variable != nil && variable.Kind == records.Map {
 		v.mapType = variable

@@ -134,12 +134,12 @@ type fitter struct {
 	asStored bool // as in ReaderOptions
 	conv     converter
 
-	strict, areInputs bool   // as in ReaderOptions
-	hasPositions      bool   // Record.Line is the position of an input, from 0
-	skipsUnfitKeys    bool   // a key that has only the words of a field stays unread if its value does not fit
-	skipNote          string // if the current key is such a key: the format of its note
-	hasUnreadKey      bool   // some key has filled no field
-	failure           string // the note about the first record that its function cannot read
+	strict, namesMisfit bool   // as in ReaderOptions
+	hasPositions        bool   // Record.Line is the position of an input, from 0
+	skipsUnfitKeys      bool   // a key that has only the words of a field stays unread if its value does not fit
+	skipNote            string // if the current key is such a key: the format of its note
+	hasUnreadKey        bool   // some key has filled no field
+	failure             string // the note about the first record that its function cannot read
 
 	held    []Record // records that the scanner has returned before their turn
 	heldErr error    // the error that follows them
@@ -164,7 +164,7 @@ type fitter struct {
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
 		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, asStored: o.AsStored, conv: newConverter(o),
-		strict: o.Strict, areInputs: o.AreInputs,
+		strict: o.Strict, namesMisfit: o.NamesMisfit,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
 		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The functions in this file find the inputs that will fail because their function cannot read them. They
+// The functions in this file find the records that their function or variable cannot read. They
 // report only certain failures.
 
 // takesMembers reports whether the type may read an object or a list with a number of members.
@@ -87,7 +87,7 @@ func (f *fitter) noteUnreadable(value []byte, t *Type) {
 // noteFailure reports the first input that will fail. The format gets the JSON, its place and the name of the type.
 func (f *fitter) noteFailure(format string, value []byte, t *Type) {
 	const shown = 60
-	if !f.areInputs || f.failure != "" {
+	if !f.namesMisfit || f.failure != "" {
 		return
 	}
 	text := string(compactLines(value))

@@ -20,7 +20,7 @@ type Inputs struct{ fitter *fitter }
 // NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows
 // the last one. With strict, a key without a field is a failure.
 func NewInputs(next func() (json.RawMessage, error), t *Type, strict bool) Inputs {
-	o := &ReaderOptions{Type: t, Strict: strict, AreInputs: true, MaxRecord: math.MaxInt} // the job limits the size
+	o := &ReaderOptions{Type: t, Strict: strict, NamesMisfit: true, MaxRecord: math.MaxInt} // the job limits the size
 	f := newFitter(&inputScanner{read: next}, &Reader{}, o)
 	f.hasPositions, f.skipsUnfitKeys = true, !strict
 	return Inputs{f}

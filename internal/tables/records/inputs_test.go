@@ -54,7 +54,7 @@ func TestInputsAreReadLikeAFile(t *testing.T) {
 				lines[i] = strings.ReplaceAll(lines[i], `"unit_price"`, `"unit_price":"4","other"`)
 			}
 		}
-		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, AreInputs: true, Strict: strict})
+		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, NamesMisfit: true, Strict: strict})
 		got, in := fitInputs(t, typ, strict, lines...)
 		if !slices.Equal(got, want.records) || len(in.Notes()) != len(want.notes) {
 			t.Fatalf("seed %d: got %q with the notes %q, want %v", seed, got, in.Notes(), want)

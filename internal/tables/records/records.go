@@ -69,14 +69,14 @@ type ReaderOptions struct {
 	GoValues   bool      // the records become Go values even without a Type, so a number in them becomes a float64
 	// AsStored gives the records that the third release gave, so that its jobs can continue. Texts keep their
 	// spaces, a command gets no empty cells of columns without a name, and the values of JSON are not converted. See also SourceOptions.AsStored.
-	AsStored  bool
-	Arrays    Arrays
-	MaxRecord int                   // maximum size of a record and of its JSON, in bytes
-	Survey    *Survey               // nil unless the type is inferred from these files
-	Sheet     string                // the sheet of a workbook
-	Sources   map[Format]OpenSource // readers of the formats that are not text
-	Codecs    Codecs                // needed for zstd and for Encoding
-	AreInputs bool                  // the records are the inputs of a job, so a note names the first one that will fail
+	AsStored    bool
+	Arrays      Arrays
+	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes
+	Survey      *Survey               // nil unless the type is inferred from these files
+	Sheet       string                // the sheet of a workbook
+	Sources     map[Format]OpenSource // readers of the formats that are not text
+	Codecs      Codecs                // needed for zstd and for Encoding
+	NamesMisfit bool                  // a note names the first JSON record that the function or variable will refuse
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
 	Arguments func(columns []string) []string

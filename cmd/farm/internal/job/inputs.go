@@ -46,7 +46,7 @@ func (in *inputs) flags() []cli.Flag {
 // read reads the flags that describe the inputs.
 func (in *inputs) read(verb string, c *cli.Context) error {
 	in.MaxRecord, in.Paths = maxLine, c.StringSlice("in")
-	in.AreInputs = verb == "map" // a command reads any input
+	in.NamesMisfit = verb == "map" // a command reads any input
 	in.named = len(in.Paths) > 0 || in.sweep.given()
 	if !in.named {
 		in.Paths = []string{records.Stdin}

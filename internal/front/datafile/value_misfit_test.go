@@ -1,0 +1,21 @@
+package datafile
+
+import (
+	"strings"
+	"testing"
+
+	"farm/internal/front/console"
+	"farm/internal/tables/records"
+)
+
+func TestValueNamesTheLineThatDoesNotFit(t *testing.T) {
+	var said strings.Builder
+	streams := &console.Streams{In: strings.NewReader("1\n\n\"2\"\n\"n/a\"\n"), Err: &said}
+	v := NewValue(streams, []string{records.Stdin})
+	v.Format = records.Lines
+	v.ReadAs(&records.Type{Kind: records.List, Elem: &records.Type{Kind: records.Integer, Name: "int"}})
+	err := v.ReadFiles(t.Context())
+	if err != nil || !strings.Contains(said.String(), `line 4 has "n/a", which does not fit int`) {
+		t.Errorf("the reader says %q, with the error %v", &said, err)
+	}
+}
