@@ -302,6 +302,10 @@ const (
 	tiedMessages = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
+
+	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
+	// existing task.
+	describedConflicts = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -183,9 +183,22 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.sameKindAndFiles(c, x.Options)
 	}
 	if !same {
-		return refuse(Conflict, "task %s exists with other code or input: use another ID", c.ID)
+		return s.refuseUsedID(c.ID)
 	}
 	return Result{Code: Duplicate}
+}
+
+// refuseUsedID returns the conflict of a subtask whose ID stands for other work. With the longest ID,
+// each text still fits into MaxCauseBytes.
+func (s *State) refuseUsedID(id string) Result {
+	switch t := s.Task(id); {
+	case s.Level < describedConflicts:
+		return refuse(Conflict, "task %s exists with other code or input: use another ID", id)
+	case t == nil:
+		return refuse(Conflict, "the task submits the ID %s a second time, with other code or input", id)
+	default:
+		return refuse(Conflict, "task %s exists (%s) with other code or input: another ID would run the work twice", id, t.State.String())
+	}
 }
 
 // hasWorkOf reports whether a task has the same code and input as a submission.

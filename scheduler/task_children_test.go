@@ -331,7 +331,7 @@ func TestSubmitExistingID(t *testing.T) {
 			if ok := p.State == Succeeded; ok != (c.same || level == FirstLevel) || ok != (s.Task("new") != nil) {
 				t.Errorf("%s, level %d: %s, %q", c.name, level, p.State, p.Causes)
 			}
-			if code, detail := p.Refusal(); p.State == Failed && (code != Conflict || !strings.Contains(detail, "exists with other code or input")) {
+			if code, detail := p.Refusal(); p.State == Failed && (code != Conflict || !strings.Contains(detail, "with other code or input")) {
 				t.Errorf("%s: %v %s", c.name, code, detail)
 			}
 		}

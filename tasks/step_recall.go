@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/wording"
 )
 
 // recall compares a step with what earlier calls have done under its ID.
@@ -15,7 +16,7 @@ func (s *step) recall(ctx context.Context, v *View) error {
 		return nil
 	}
 	if s.wasUndone(ctx) { // its tasks have succeeded, so they would not run again
-		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID", ErrConflict, s.task.ID)
+		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", ErrConflict, s.task.ID)
 	}
 	isResumed := s.options.Resume != nil
 	if v.messages || isResumed {
@@ -69,7 +70,8 @@ func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
 		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, m.id)
 	case t == nil:
 	case t.Namespace != m.namespace:
-		return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did, or use another ID", ErrConflict, m.id, t.Namespace)
+		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
+			ErrConflict, wording.Existing("task", m.id, t.State), t.Namespace, wording.AnotherID)
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	}

@@ -16,6 +16,6 @@ func TestUnchangedTaskIsNamed(t *testing.T) {
 		"farm: task later has not run yet, so it keeps its start time: to run it now, cancel it and then retry it\n")
 	run("task", "cancel", "later").check(t, 0, "", "")
 	run(submit...).check(t, 0, `{"id":"later","existing":"cancelled"}`+"\n",
-		`farm: no new task, because a cancelled task has this ID: use another ID, or "farm task retry later"`+"\n")
+		`farm: no new task, because a cancelled task has this ID: to run the work a second time, use another ID or "farm task retry later"`+"\n")
 	run("task", "retry", "later").check(t, 0, "", "")
 }

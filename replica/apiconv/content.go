@@ -16,6 +16,7 @@ import (
 	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -26,21 +27,26 @@ import (
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
 func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
+	return contentError("task", t.ID, t.State.String(), taskDifferences(t, c))
+}
+
+// taskDifferences returns the names of the properties in which a submission differs from a task.
+func taskDifferences(t *scheduler.TaskRecord, c *scheduler.Submit) []string {
 	switch {
 	case (t.Kind == scheduler.Run) != (c.Kind == scheduler.Run):
-		return fmt.Sprintf("task %s exists and does different work: use another ID", t.ID)
+		return []string{"work"}
 	case t.Namespace != c.Namespace:
-		return contentError("task", t.ID, []string{"namespace"})
+		return []string{"namespace"}
 	case kindOf(t.Options).Stated() != kindOf(c.Options).Stated():
-		return contentError("task", t.ID, []string{"kind"})
+		return []string{"kind"}
 	case t.Kind != scheduler.Run:
-		return ""
+		return nil
 	}
 	had, asked := attachedTo(t.Options), attachedTo(c.Options)
 	if t.Namespace != "" && hasProgram(had) != hasProgram(asked) { // one of the calls is for a deployment, which chooses the code
 		had, asked = onlyInput(had), onlyInput(asked)
 	}
-	return contentError("task", t.ID, append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...))
+	return append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...)
 }
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,
@@ -58,9 +64,9 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 	var old, asked api.JobSpec
 	attached := otherAttachments(j.Attached, c.Attached)
 	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
-		return contentError("job", j.ID, attached)
+		return contentError("job", j.ID, jobState(j), attached)
 	}
-	return contentError("job", j.ID, append(differing(
+	return contentError("job", j.ID, jobState(j), append(differing(
 		difference{"kind", kinds.Of(old.Kind, old.Handler).Stated() != kinds.Of(asked.Kind, asked.Handler).Stated()},
 		difference{"handler", old.Handler != asked.Handler},
 		difference{"code", old.Source != asked.Source},
@@ -87,7 +93,7 @@ func keptSettings(j *scheduler.Job, c *scheduler.OpenJob) (sentences []string) {
 		difference{"folds its results in the order of the inputs", !old.FoldAnyOrder && asked.FoldAnyOrder},
 		difference{"has its earlier choice of the engine", asked.Engine != "" && old.Engine != asked.Engine},
 	) {
-		sentences = append(sentences, fmt.Sprintf("job %s exists already, and still %s; a change needs another ID", j.ID, setting))
+		sentences = append(sentences, fmt.Sprintf("job %s exists already, and still %s; a change needs another ID, with which the work would run twice", j.ID, setting))
 	}
 	return sentences
 }
@@ -179,11 +185,11 @@ func differing(list ...difference) (out []string) {
 	return out
 }
 
-func contentError(kind, id string, what []string) string {
+func contentError(kind, id, state string, what []string) string {
 	if len(what) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s exists with different %s: use another ID", kind, id, strings.Join(what, " and "))
+	return fmt.Sprintf("%s, but with different %s: %s", wording.Existing(kind, id, state), strings.Join(what, " and "), wording.AnotherID)
 }
 
 // sameInputs reports whether a request b has the inputs of an existing task a. A divided task has

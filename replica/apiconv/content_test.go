@@ -46,7 +46,7 @@ func TestOtherWorkWithSameID(t *testing.T) {
 			t.Errorf("%v: %q, want %q", c.request, got, c.want)
 		}
 	}
-	if got := OtherTask(&scheduler.TaskRecord{ID: "t", Namespace: "c0", Kind: scheduler.Drop}, first); !strings.Contains(got, "does different work") {
+	if got := OtherTask(&scheduler.TaskRecord{ID: "t", Namespace: "c0", Kind: scheduler.Drop}, first); !strings.Contains(got, "different work") {
 		t.Errorf("a task that removes a namespace: %q", got)
 	}
 }

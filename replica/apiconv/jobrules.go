@@ -9,6 +9,7 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/work/names"
+	"farm/internal/work/wording"
 	"farm/scheduler"
 )
 
@@ -42,7 +43,8 @@ func checkMapTasks(q *api.ListMapTasks) View {
 		for n := 0; more && n < maxCheckedTasks; n++ {
 			t := s.Task(mapTaskID(j.ID, first))
 			if t == nil || t.Job != j.ID || t.InputSpan().Count == 0 {
-				return Failure(api.Code_CONFLICT, "job %s cannot be continued, because the task of input %d has expired or was dropped: use another ID, and a longer --keep", j.ID, first)
+				return Failure(api.Code_CONFLICT, "%s, but cannot be continued, because the task of input %d has expired or was dropped: "+
+					"%s. Give that job a longer --keep", wording.Existing("job", j.ID, jobState(j)), first, wording.AnotherID)
 			}
 			first, more = j.Received.Next(first + t.InputSpan().Count)
 		}

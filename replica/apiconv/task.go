@@ -90,7 +90,7 @@ func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 	code, detail := t.Refusal()
 	switch code {
 	case scheduler.Conflict:
-		return &api.TaskError{Kind: "conflict", Message: detail}
+		return &api.TaskError{Kind: "conflict", Message: wording.WithSafeAdvice(detail)}
 	case scheduler.Denied:
 		return &api.TaskError{Kind: "denied", Message: detail}
 	case scheduler.Limit:

@@ -12,18 +12,23 @@ func showVerdict(v *api.Job, j *scheduler.Job) {
 	if j.Disturbed() {
 		v.Disturbed = text.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
 	}
+	v.State = jobState(j)
+	v.OutOfOrder = v.State == "succeeded" && j.Progress.OutOfOrder
+}
+
+// jobState returns the state of a job as the API names it.
+func jobState(j *scheduler.Job) string {
 	switch {
 	case j.Finished == 0 && j.Sealed:
-		v.State = "running"
+		return "running"
 	case j.Finished == 0:
-		v.State = "open"
+		return "open"
 	case j.Cancelled:
-		v.State = "cancelled"
+		return "cancelled"
 	case j.Failed+j.FoldFailed > 0 || j.Disturbed():
-		v.State = "failed"
-	default:
-		v.State, v.OutOfOrder = "succeeded", j.Progress.OutOfOrder
+		return "failed"
 	}
+	return "succeeded"
 }
 
 // ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be continued.

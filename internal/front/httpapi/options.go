@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -25,10 +26,11 @@ func (c *call) compareWithTask(t *tasks.Task) error {
 	if err != nil {
 		return err
 	}
-	return compareOptions("task "+t.ID, info.Options, taskopts.Of(t), len(t.Command) > 0, func(_, _ *taskopts.Values) {})
+	what := wording.Existing("task", t.ID, string(info.State))
+	return compareOptions(what, info.Options, taskopts.Of(t), len(t.Command) > 0, func(_, _ *taskopts.Values) {})
 }
 
-// compareOptions returns a conflict if an existing task has other options than a request. what names that task.
+// compareOptions returns a conflict if an existing task has other options than a request. what describes that task.
 // accept removes the differences that are no conflict.
 func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, isCommand bool, accept func(has, wants *taskopts.Values)) error {
 	has, wants, err := view.ComparableOptions(existing, asked, isCommand)
@@ -37,7 +39,7 @@ func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, i
 	}
 	accept(has, wants)
 	if different := has.Differences(wants); len(different) > 0 {
-		return refuse(http.StatusConflict, "%s exists with different options (%s): use another ID", what, strings.Join(different, ", "))
+		return refuse(http.StatusConflict, "%s, but with different options (%s): %s", what, strings.Join(different, ", "), wording.AnotherID)
 	}
 	return nil
 }

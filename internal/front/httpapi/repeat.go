@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"farm/internal/taskopts"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -31,7 +32,8 @@ func (c *call) receipt(note string) (string, error) {
 	stored, err := c.farm.Receipt(c.ctx, key, note)
 	first, same := strings.CutPrefix(stored, content)
 	if stored != "" && !same {
-		return "", refuse(http.StatusConflict, "an earlier request with this Idempotency-Key had another body: use another key")
+		return "", refuse(http.StatusConflict, "farm has accepted an earlier request with this Idempotency-Key and another body: "+
+			"use another key only for a new change, because the same change would then be made twice")
 	}
 	return first, err
 }
@@ -105,7 +107,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	}
 	mayRaise := !keyed && job.State == "cancelled"
 	accept := func(has, wants *taskopts.Values) { acceptLimits(has, wants, job, mayRaise) }
-	return done, compareOptions("job "+run.ID, existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
+	return done, compareOptions(wording.Existing("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
 }
 
 // hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to its end or its stop, and the limits.

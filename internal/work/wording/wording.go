@@ -8,5 +8,7 @@
 //   - the causes and problems that the scheduler stores, which are a part of the state's hash (stored.go);
 //   - the messages of failures, which workers of all releases have stored with their tasks (failures.go).
 //
+// usedid.go has the words for a conflict of IDs, with which it also completes the advice of releases.
+//
 // A new distinction never belongs here. It gets an api.Reason, a field or an error type.
 package wording

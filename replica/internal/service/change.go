@@ -10,6 +10,7 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/wording"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
@@ -54,7 +55,8 @@ func (x *change) start() {
 		return
 	}
 	if other := x.otherContent(); other != "" {
-		x.c.Fail(api.Code_CONFLICT, "task %s has made another change for the same request: use a new key for a new change", other)
+		x.c.Fail(api.Code_CONFLICT, "%s, but with another change for the same request: "+
+			"use a new key only for a new change, because the same change would then be made twice", other)
 		return
 	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
@@ -75,17 +77,17 @@ func (x *change) start() {
 	}
 }
 
-// otherContent returns the ID of a task that has made another change for the caller's request, or "".
-func (x *change) otherContent() (id string) {
+// otherContent describes a task that has made another change for the caller's request, or returns "".
+func (x *change) otherContent() (existing string) {
 	if x.q.Request == "" {
 		return ""
 	}
 	x.n.store.FSM.View(func(s *scheduler.State) {
 		if t := s.TaskWithPrefix(x.q.Namespace, x.q.Request); t != nil && !strings.HasPrefix(t.ID, x.q.Id) {
-			id = t.ID
+			existing = wording.Existing("task", t.ID, t.State.String())
 		}
 	})
-	return id
+	return existing
 }
 
 // plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is final. After other

@@ -71,7 +71,7 @@ func ReplyError(e *api.Error) error {
 	if e.Message == "" && reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
 	}
-	return &refusalError{sentinel: sentinel, reason: reason, message: e.Message}
+	return &refusalError{sentinel: sentinel, reason: reason, message: wording.WithSafeAdvice(e.Message)}
 }
 
 // refusalError is the error of a reply.

@@ -31,7 +31,7 @@ func (o *jobOptions) continueAsStored(ctx context.Context, conn *connect.Connect
 
 func (o *jobOptions) tellAsStored() {
 	o.inputs.Streams.Message("job %s continues with its table as an earlier version of farm has read it, which differs from what --preview shows; "+
-		"a job with another --id gets those inputs", o.ID)
+		"a job with another --id gets those inputs, but runs the work a second time", o.ID)
 }
 
 // keepOriginals lets originals hold the unconverted JSON records of a pipe by their positions, until streamAsStored takes them.

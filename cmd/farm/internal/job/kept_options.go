@@ -41,7 +41,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 		limits = append(limits, has.DifferentFlags(&wants)...)
 	}
 	if remedy == "" || len(fixed) > 0 {
-		remedy = "a change needs a new --id"
+		remedy = "a change needs a new --id, with which the work would run twice"
 	}
 	if kept := slices.Concat(limits, fixed); len(kept) > 0 {
 		a.io.Message("job %s exists already, and its tasks keep their earlier %s; %s", o.ID, view.FlagList(kept), remedy)

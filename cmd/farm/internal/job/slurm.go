@@ -153,7 +153,8 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 	if first.Labels[remote.OwnLabel] == remote.OwnValue {
 		o.useOwnAllocations()
 	} else if o.ownAllocation {
-		return cmdline.UsageErrorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: use another --id", o.verb, o.ID)
+		return cmdline.UsageErrorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: "+
+			"use another --id, with which the work would run twice", o.verb, o.ID)
 	}
 	if hash, has := first.Labels[remote.OptionsLabel]; has {
 		o.Labels[remote.OptionsLabel] = hash
@@ -165,7 +166,8 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 		return slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == w.Node })
 	}
 	if slices.ContainsFunc(s.Workers, isOfNode) {
-		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: use another --id, or start "farm dev --no-work" first`, o.verb, o.ID)
+		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: `+
+			`start "farm dev --no-work" first, or use another --id, with which the work would run twice`, o.verb, o.ID)
 	}
 	return nil
 }

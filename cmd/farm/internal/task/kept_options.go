@@ -7,6 +7,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -23,7 +24,8 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 		return
 	}
 	if kept := keptFlags(existing, t, time.Now()); len(kept) > 0 {
-		a.io.Message("task %s exists already, and keeps its earlier %s; a change needs a new --id", t.ID, view.FlagList(kept))
+		a.io.Message("%s, and keeps its earlier %s; a change needs a new --id, with which the work would run twice",
+			wording.Existing("task", t.ID, string(existing.State)), view.FlagList(kept))
 	}
 }
 

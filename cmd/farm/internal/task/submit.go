@@ -251,9 +251,9 @@ func (a *actions) reportDuplicate(h *tasks.Submitted, call string) {
 	case h.Duplicate:
 		a.io.Message("no new task, because task %s has the unique key", h.ID)
 	case hasFailed && kinds.ReceiverOf(call) != "": // a retry would contradict the answer that the first caller has got
-		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID", h.Existing)
+		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID, and repeats what that task has done outside farm", h.Existing)
 	case hasFailed:
-		a.io.Message(`no new task, because a %s task has this ID: use another ID, or "farm task retry %s"`, h.Existing, h.ID)
+		a.io.Message(`no new task, because a %s task has this ID: to run the work a second time, use another ID or "farm task retry %s"`, h.Existing, h.ID)
 	}
 }
 

@@ -136,7 +136,7 @@ func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bo
 	if same && len(t.GetFitted()) == 0 {
 		m.staysUnfitted.Store(true)
 		m.warn(finding.InputJSON, "job %s continues with unconverted inputs, as it has begun, so some keys may not reach %s; "+
-			"a job with another ID converts them", m.ID, m.Spec.Call)
+			"a job with another ID converts them, but runs the work a second time", m.ID, m.Spec.Call)
 	}
 	return same
 }

@@ -10,6 +10,7 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/feature"
+	"farm/internal/work/wording"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
@@ -110,7 +111,7 @@ func (b *batcher) refuseExtraInputs(ctx context.Context, inputs *describe.Feed) 
 
 // taskIsGone returns the conflict with a job that has received the next input, but lacks its task.
 func (b *batcher) taskIsGone() error {
-	return fmt.Errorf("%w: job %s no longer has the task of input %d: use another ID", conn.ErrConflict, b.plan.ID, b.first)
+	return conflictWith(b.opened, "no longer has the task of input %d", b.first)
 }
 
 // foundAll reports whether the map has found all tasks that the job had when it was opened.
@@ -123,7 +124,13 @@ func (b *batcher) foundAll() bool {
 
 // differentInputs returns the conflict with the job's inputs. detail is a format for n.
 func (b *batcher) differentInputs(detail string, n uint64) error {
-	return fmt.Errorf("%w: the inputs differ from those of the existing job %s (%s): use another ID", conn.ErrConflict, b.plan.ID, fmt.Sprintf(detail, n))
+	return conflictWith(b.opened, "the inputs differ from those of that job (%s)", fmt.Sprintf(detail, n))
+}
+
+// conflictWith returns the error of a map that cannot continue the job with its ID, for a reason.
+func conflictWith(j record.Job, format string, args ...any) error {
+	existing := wording.Existing("job", j.GetId(), j.GetState())
+	return fmt.Errorf("%w: %s, but %s: %s", conn.ErrConflict, existing, fmt.Sprintf(format, args...), wording.AnotherID)
 }
 
 // findTask returns the job's task that begins with input first, or nil.

@@ -78,24 +78,21 @@ func (j *Job) markFolder(ctx context.Context, folder string) (*api.Here, error) 
 // checkSamePlace returns ErrConflict unless this process can continue the job in a folder.
 func checkSamePlace(j record.Job, folder string) error {
 	place := j.Spec.GetHere()
-	conflict := func(format string, args ...any) error {
-		return fmt.Errorf("%w: job %s %s", conn.ErrConflict, j.Id, fmt.Sprintf(format, args...))
-	}
 	switch {
 	case place == nil:
-		return conflict("exists without --here: use another ID")
+		return conflictWith(j, "began without --here")
 	case place.GetFolder().GetPath() != folder:
-		return conflict("runs in the folder %s: continue it there, or use another ID", place.GetFolder().GetPath())
+		return conflictWith(j, "runs in the folder %s, so continue it there", place.GetFolder().GetPath())
 	}
 	if name := here.Changed(place.Env); name != "" {
-		return conflict("has another value of the variable %s: continue it in the same environment, or use another ID", name)
+		return conflictWith(j, "has another value of the variable %s, so continue it in the same environment", name)
 	}
 	if ranAll(j) {
 		return nil
 	}
 	mark, err := here.Open(place)
 	if err != nil {
-		return conflict("cannot continue, because this machine cannot use the folder %s: %v: use another ID", folder, err)
+		return conflictWith(j, "cannot continue, because this machine cannot use the folder %s: %v", folder, err)
 	}
 	return mark.Close()
 }

@@ -202,7 +202,7 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	case change == "":
 		return err
 	case j.plan.Here:
-		return fmt.Errorf("%w: %s: use another ID; with --reuse, that job runs only the inputs whose files have changed", conn.ErrConflict, change)
+		return fmt.Errorf("%w; with --reuse, that job runs only the inputs whose files have changed", conflictWith(j.opened, "%s", change))
 	}
 	j.change = change + ", which keeps its result"
 	return nil
