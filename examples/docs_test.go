@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -20,6 +18,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
+	"farm/internal/dev/compiled"
 	"farm/localfarm"
 )
 
@@ -67,9 +66,15 @@ func checkout(t *testing.T) string {
 // runPage runs the commands of a page like a reader: in order, in one shell, in a new
 // folder. bin is a folder with the farm command; then a local farm runs from the start. If
 // bin is empty, the page installs the command and starts a farm itself.
+func runPage(t *testing.T, page, bin string) {
+	t.Helper()
+	runBlocks(t, page, blocks(t, page), bin)
+}
+
+// runBlocks is like runPage, for some blocks of the page.
 //
 //farm:long
-func runPage(t *testing.T, page, bin string) {
+func runBlocks(t *testing.T, page string, chosen []block, bin string) {
 	t.Helper()
 	dir := t.TempDir()
 	var script strings.Builder
@@ -89,7 +94,7 @@ func runPage(t *testing.T, page, bin string) {
 	}
 	want := map[string]string{} // expected output, by the name of the file with the real output
 	last := ""
-	for _, b := range blocks(t, page) {
+	for _, b := range chosen {
 		kind, name, _ := strings.Cut(b.info, " ")
 		switch {
 		case (kind == "go" || kind == "python") && name != "":
@@ -187,7 +192,9 @@ func TestStart(t *testing.T) {
 	runPage(t, "../docs/start.md", "")
 }
 
-// TestReadme runs the commands of the README, which kill a node.
+const readme = "../README.md"
+
+// TestReadme runs the first commands of the README, which kill a node.
 //
 //farm:short
 func TestReadme(t *testing.T) {
@@ -197,13 +204,38 @@ func TestReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("first command", func(t *testing.T) { runFirstCommand(t, binary) })
-	t.Run("on a running farm", func(t *testing.T) { runPage(t, "../README.md", bin) })
+	t.Run("on a running farm", func(t *testing.T) {
+		before, _ := splitReadme(t)
+		runBlocks(t, readme, before, bin)
+	})
+}
+
+// TestReadmeDeploys runs the remaining commands of the README. They are not in "make test", because
+// the first program compiles the standard library again.
+func TestReadmeDeploys(t *testing.T) {
+	bin := t.TempDir()
+	if _, err := localfarm.Build(bin); err != nil {
+		t.Fatal(err)
+	}
+	_, after := splitReadme(t)
+	runBlocks(t, readme, after, bin)
+}
+
+// splitReadme divides the blocks of the README before its first deployment.
+func splitReadme(t *testing.T) (before, after []block) {
+	t.Helper()
+	all := blocks(t, readme)
+	i := slices.IndexFunc(all, func(b block) bool { return strings.HasPrefix(b.text, "farm deploy") })
+	if i < 0 {
+		t.Fatal("the README deploys nothing")
+	}
+	return all[:i], all[i:]
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
 // The second block has the beginning of its output.
 func runFirstCommand(t *testing.T, binary string) {
-	page := blocks(t, "../README.md")
+	page := blocks(t, readme)
 	line, _, _ := strings.Cut(page[0].text, "\n")
 	args, ok := strings.CutPrefix(line, "go run ./cmd/farm ")
 	if !ok {
@@ -374,7 +406,7 @@ func _() {
 
 // The incomplete Go examples on these pages compile.
 func TestGoOfPages(t *testing.T) {
-	imported := exports(t, "farm/tasks", "farm/tasks/taskstest")
+	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, page := range []string{"../README.md", "../docs/handlers.md"} {
 		parts := 0
 		for _, b := range blocks(t, page) {
@@ -395,7 +427,7 @@ func TestGoOfPages(t *testing.T) {
 
 // A wrong type in the use of a declared handler does not compile.
 func TestWrongUseOfDeclaration(t *testing.T) {
-	imported := exports(t, "farm/tasks", "farm/tasks/taskstest")
+	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
 	for _, line := range []string{
 		`Resize.Call(ctx, c, "a.png")`, `Resize.Submit(ctx, c, Thumb{})`, `Resize.Task(1)`, `var p Picture; p, err = Resize.Result(ctx, c, "a")`,
 		`Resize.Handle(mux, func(context.Context, Picture) (int, error) { return 0, nil })`,
@@ -422,23 +454,4 @@ func typeErrors(from types.Importer, text string) (errs []error) {
 	}}
 	_, _ = check.Check("p", fset, []*ast.File{file}, nil) // reports all errors to config.Error
 	return errs
-}
-
-// exports returns an importer for packages and their dependencies, as the go command has
-// built them.
-func exports(t *testing.T, packages ...string) types.Importer {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "testing"}, packages...)...)
-	var told strings.Builder
-	cmd.Stderr = &told
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v\n%s", err, told.String())
-	}
-	files := map[string]string{}
-	for line := range strings.Lines(string(out)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[path] = file
-	}
-	return importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 }
