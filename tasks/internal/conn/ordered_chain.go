@@ -1,6 +1,8 @@
 package conn
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
@@ -51,7 +53,7 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 			continue
 		}
 		original := originals[task.Unique.GetKey()]
-		if original != nil && original.call.GetSubmit().Id != task.Id {
+		if original != nil && standsFor(original.call.GetSubmit(), task) {
 			l.original, task.Follows = original, task.Id
 			continue
 		}
@@ -66,6 +68,15 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 			originals[task.Unique.Key] = l
 		}
 	}
+}
+
+// standsFor reports whether a later task with the same unique key can count as a duplicate of the
+// first. A past deadline or a failed dependency ends a task at once, and frees its key without any
+// work. So the farm must decide on a task with other conditions.
+func standsFor(first, later *api.Submit) bool {
+	sameDeadline := first.Deadline == later.Deadline && first.Within == later.Within
+	sameDependencies := slices.Equal(first.After, later.After) && first.AfterWhen == later.AfterWhen
+	return first.Id != later.Id && first.Job == later.Job && sameDeadline && sameDependencies
 }
 
 // namespacesSharingKeys returns the members of sharedChain. The name "" stands for all private tasks.

@@ -125,6 +125,25 @@ func TestRepeatedKeyThatIsFree(t *testing.T) {
 	}
 }
 
+func TestTaskThatMayNeverRunReplacesNoOther(t *testing.T) {
+	for name, doom := range map[string]func(*api.Submit){
+		"deadline":   func(first *api.Submit) { first.Deadline = 1 },
+		"within":     func(first *api.Submit) { first.Within = 1 },
+		"dependency": func(first *api.Submit) { first.After = []string{"failed"} },
+		"job":        func(first *api.Submit) { first.Job = "stopping" },
+	} {
+		calls := parseList("a.1/k a.2/k a.3")
+		doom(calls[0].GetSubmit())
+		f := modelFarm{level: 8, freesKeys: true, exists: map[string]bool{"": true}}
+		faketime.Test(t, func(t *testing.T) {
+			err := open(t, fake.Start(t, f.answer)).DoAll(testContext(t), calls, func(int, *api.Reply) {})
+			if got, want := fmt.Sprint(f.created), "[a.1 a.2 a.3]"; err != nil || got != want {
+				t.Errorf("%s: the tasks are %s, want %s; the error is %v", name, got, want, err)
+			}
+		})
+	}
+}
+
 func TestWavesKeepRelatedTasksInOrder(t *testing.T) {
 	imports := func(name string) *api.Work { return &api.Work{Source: `import x "ns/` + name + `"; x.N++`} }
 	for name, relate := range map[string]func(a2, b1 *api.Submit){
