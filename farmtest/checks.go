@@ -1,7 +1,10 @@
 package farmtest
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"farm/internal/run/program/host"
@@ -23,6 +26,21 @@ func (f *Farm) must(err error) {
 }
 
 func checkNamespace(name string) error { return names.Name.Check("namespace name", name) }
+
+// checkID returns an error if an earlier message has the same ID, but describes other work.
+func (f *Farm) checkID(d *delivery) error {
+	first := f.usedIDs[d.ID]
+	if first == nil {
+		return nil
+	}
+	sameCode := first.Call == d.Call && first.Source == d.Source && first.Handler == d.Handler
+	sameInput := first.Input == d.Input && slices.Equal(first.Inputs, d.Inputs)
+	sameArguments := slices.EqualFunc(first.encoded, d.encoded, bytes.Equal) && maps.Equal(first.Args, d.Args)
+	if first.Namespace == d.Namespace && sameCode && sameInput && sameArguments {
+		return nil
+	}
+	return fmt.Errorf("task %s exists with other code or input: while a farm keeps it, the sender in %s fails", d.ID, d.sender)
+}
 
 // checkSent returns an error if a farm would refuse the messages of a call.
 func (f *Farm) checkSent(call *delivery, r *host.Recording) error {

@@ -15,6 +15,7 @@ const maxAtOnce = 100_000
 // delivery is a message in a Farm.
 type delivery struct {
 	Message
+	encoded   [][]byte // its arguments
 	sender    string
 	attempts  uint32
 	start     time.Time
@@ -75,8 +76,8 @@ func (f *Farm) canStart(d *delivery) bool {
 // isDuplicate reports whether another task has the ID or the unique key of a new message. A call passes its own key on.
 func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
 	key := d.Unique.Key
-	if f.usedIDs[d.ID] || key == "" {
-		return f.usedIDs[d.ID]
+	if isUsed := f.usedIDs[d.ID] != nil; isUsed || key == "" {
+		return isUsed
 	}
 	isInPeriod := f.now.Before(f.periods[key]) && key != sentBy.Unique.Key
 	return isInPeriod || slices.ContainsFunc(f.waiting, func(x *delivery) bool { return x.Unique.Key == key && x.Unique.For == 0 })
@@ -84,7 +85,7 @@ func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
 
 // add lets a new message wait.
 func (f *Farm) add(d *delivery) {
-	f.usedIDs[d.ID] = true
+	f.usedIDs[d.ID] = d
 	if d.Unique.For > 0 {
 		f.periods[d.Unique.Key] = f.now.Add(d.Unique.For)
 	}

@@ -34,7 +34,7 @@ type Farm struct {
 	paused  map[string]bool
 	now     time.Time
 	waiting []*delivery          // by their start, and then as they were sent
-	usedIDs map[string]bool      // of all messages so far
+	usedIDs map[string]*delivery // of all messages so far
 	periods map[string]time.Time // ends of the unique keys with a period
 }
 
@@ -43,7 +43,7 @@ type Farm struct {
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
 	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
-		paused: map[string]bool{}, usedIDs: map[string]bool{}, periods: map[string]time.Time{}}
+		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}}
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
@@ -150,11 +150,13 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 
 // commit applies the effects of a successful call.
 func (f *Farm) commit(call *delivery, r *host.Recording) {
+	f.t.Helper()
 	own := call.Namespace
 	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && r.EndsTimer(d.timer) })
 	sent, removed := r.Contents()
 	for _, s := range sent {
-		d := &delivery{Message: messageOf(s), sender: own, timer: s.Timer, reply: s.Reply}
+		d := &delivery{Message: messageOf(s), encoded: s.Encoded, sender: own, timer: s.Timer, reply: s.Reply}
+		f.must(f.checkID(d))
 		if !f.isDuplicate(d, call) {
 			f.add(d)
 		}

@@ -34,6 +34,7 @@ type Recording struct {
 type Sent struct {
 	Description []byte // JSON, as for a worker
 	Arguments   []any
+	Encoded     [][]byte // the arguments as they travel
 	ID          string
 	Timer       string
 	Reply       *Call // with the name of its method
@@ -77,7 +78,7 @@ func (r *Recording) Send(l Letter) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := Sent{Timer: l.Timer}
+	s := Sent{Timer: l.Timer, Encoded: call.arguments}
 	if s.Description, err = encodeWith(l.Options, struct{ Namespace, Call string }{l.Namespace, call.name}); err != nil {
 		return "", err
 	}
