@@ -107,6 +107,9 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
+	if err := d.Program.cargo().Annotate(ctx, description); err != nil {
+		warnings = append(warnings, "the check may miss changed constants, and does not know which types the program uses: "+err.Error())
+	}
 	origin := d.Program.cargo().Origin(ctx)
 	deploycheck.AddSignatures(description, origin.Signatures)
 	description.Flags = d.hiddenFlags(origin.Tags)

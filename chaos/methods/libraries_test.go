@@ -127,17 +127,17 @@ func TestTypesOfLibraries(t *testing.T) {
 
 // checkUnproved checks that the first deployment of a program names exactly the unproved modules, and the second one none.
 func (u *user) checkUnproved(program *tasks.Program) {
-	var want []string
+	var list []string
 	for _, name := range slices.Sorted(maps.Keys(outcomes)) {
 		if module := outcomes[name].unproved; module != "" {
-			want = append(want, name+".V: farm copies private fields of the module "+module+",")
+			list = append(list, module+" ("+name+".V)")
 		}
 	}
-	for _, want := range [][]string{want, nil} {
+	for _, want := range [][]string{{": " + strings.Join(list, ", ") + ". "}, nil} {
 		info, err := shared.client.Deploy(u.Context(), tasks.Deployment{Pattern: u.ns.Name() + "-*", Program: program})
 		u.must(err)
 		got := slices.DeleteFunc(info.Warnings, func(text string) bool { return !strings.Contains(text, "module") })
-		if !slices.EqualFunc(got, want, strings.HasPrefix) {
+		if !slices.EqualFunc(got, want, strings.Contains) {
 			u.Errorf("the deployment warns %q, want %q", got, want)
 		}
 	}

@@ -77,6 +77,9 @@ func TypeString(data []byte, index int) (s string, err error) { return codec.Typ
 // DeclaredTypes returns the types of the namespace that a unit mentions.
 func DeclaredTypes(data []byte) (names []string, err error) { return codec.DeclaredTypes(data) }
 
+// HeldTypes returns the types of the values in the interfaces of a unit, except for those that need an engine.
+func HeldTypes(data []byte) ([]reflect.Type, error) { return codec.HeldTypes(data) }
+
 // FindsType reports whether Decode finds a named type of the standard library without an engine.
 func FindsType(pkg, name string) bool { return codec.FindsType(pkg, name) }
 

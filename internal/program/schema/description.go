@@ -97,7 +97,36 @@ type Type struct {
 	Former []Ref `json:",omitempty"`
 
 	Holds []Ref `json:",omitempty"` // the named types that implement an interface, or else their pointers
+	// Use belongs to a named type that an interface can hold. The client adds it.
+	Use Use `json:",omitempty"`
+
+	// Package is the import path of a named number, string or bool outside the standard library.
+	Package string `json:",omitempty"`
+	// Constants has the constants of such a type, and then those that earlier versions have
+	// removed. The client adds them. Releases 0.7 and 0.8 record none.
+	Constants []Constant `json:",omitempty"`
 }
+
+// Held returns the named type of an element of Type.Holds.
+func (d *Description) Held(held Ref) Ref {
+	if t := d.Types[held]; t.ID == "" {
+		return t.Elem
+	}
+	return held
+}
+
+// Use is the reason why an executable contains a type. It is empty if the reason is unknown, as in
+// the descriptions of releases 0.7 and 0.8.
+type Use string
+
+// The reasons.
+const (
+	Used  Use = "used"  // the code of this version or of an earlier one needs the type at run time
+	Spare Use = "spare" // farm links the type only in case a stored interface holds it
+)
+
+// Constant is a package-level constant. Equal values have equal texts.
+type Constant struct{ Name, Value string }
 
 // Field is a stored field of a struct.
 type Field struct {
@@ -110,4 +139,6 @@ type Field struct {
 	Embedded bool `json:",omitempty"`
 	// Open reports whether its own fields can move out of it in a later version.
 	Open bool `json:",omitempty"`
+	// EmbedsPointer marks an embedded pointer in a program that follows a new name of its type.
+	EmbedsPointer bool `json:",omitempty"`
 }

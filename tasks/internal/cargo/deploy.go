@@ -2,8 +2,11 @@ package cargo
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
+	"farm/internal/program/schema"
 	"farm/tasks/internal/conn"
 )
 
@@ -24,6 +27,24 @@ func (s loadedSource) origin(ctx context.Context, p *Program) Origin {
 		o.Commit = ""
 	}
 	return o
+}
+
+// Annotate adds the constants and the uses of types to the description of a program that has passed
+// CheckMethods. After an error the description is still valid.
+func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
+	return p.source.annotate(ctx, p, d)
+}
+
+func (s loadedSource) annotate(ctx context.Context, p *Program, d *schema.Description) error {
+	needsSource := func(t schema.Type) bool { return t.Package != "" || len(t.Holds) > 0 }
+	if !slices.ContainsFunc(d.Types, needsSource) {
+		return nil
+	}
+	if !s.stillGives(ctx, p) {
+		return errors.New("the source has changed since the build")
+	}
+	arch := p.Archs()[0]
+	return errors.Join(s.AddConstants(ctx, arch, d), s.MarkSpareTypes(ctx, arch, d))
 }
 
 // CheckMethods returns an error unless a deployment can have the program.

@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"farm/api"
+	"farm/internal/program/schema"
 	"farm/internal/tables/records"
 	"farm/tasks/internal/conn"
 )
@@ -27,6 +28,7 @@ type programSource interface {
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
 	origin(ctx context.Context, p *Program) Origin
+	annotate(ctx context.Context, p *Program, d *schema.Description) error
 	inputType(ctx context.Context, function string) *records.Type
 	// asReleased yields the programs that the releases of farm would build from the source of p.
 	asReleased(ctx context.Context, p *Program) iter.Seq[*Program]

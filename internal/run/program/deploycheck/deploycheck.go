@@ -35,7 +35,7 @@ func Compare(present, next *schema.Description) Verdict {
 	v := Verdict{Warnings: newLibraryWarnings(d, before)}
 	for _, old := range before {
 		v.compareStruct(d, old, successor(old, before, d.Structs))
-		v.Changed = append(v.Changed, changedMethods(d, old, structNamed(d.Structs, old.Name))...)
+		v.compareMethods(d, old, structNamed(d.Structs, old.Name))
 		v.Warnings = append(v.Warnings, changedResults(d, old, structNamed(d.Structs, old.Name))...)
 	}
 	for _, s := range d.Structs {
@@ -45,6 +45,7 @@ func Compare(present, next *schema.Description) Verdict {
 	}
 	slices.Sort(v.Changed)
 	v.Description = compact(d)
+	v.limitConstants()
 	return v
 }
 
@@ -125,6 +126,7 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 			c.warn(old.Name, "%s takes over its objects, so callers must use that name", now.Name)
 		}
 	}
+	v.compareConstants(c)
 	if !old.Nested {
 		v.Refusals, v.Warnings = append(v.Refusals, c.refusals...), append(v.Warnings, c.warnings...)
 		return
@@ -144,7 +146,10 @@ func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
 	if isOfSeventhRelease(*now) && !isOfSeventhRelease(old) {
 		c.linkedPackage = strings.SplitAfter(c.Types[now.Fields].Text, ".")[0]
 	}
+	c.oldPackage = strings.SplitAfter(c.Types[old.Fields].Text, ".")[0]
+	c.linkedAll = !isOfSeventhRelease(old)
 	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
+	c.compareSpare(now.Name)
 	for _, f := range c.Types[now.Fields].Fields {
 		if slices.Contains(old.Declared, f.Name) && fieldNamed(c.Types[old.Fields], f.Name) == nil {
 			c.refuse(now.Name+"."+f.Name, "the namespaces have a type or an import with the name of this new field: give the field another name")
@@ -153,24 +158,24 @@ func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
 	now.Declared = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Declared, now.Declared))))
 }
 
-// changedMethods returns the methods of both structs that cannot take all old arguments. now can be nil.
-func changedMethods(d *schema.Description, old schema.Struct, now *schema.Struct) (names []string) {
+// compareMethods compares the parameters of the methods that both structs have. now can be nil.
+func (v *Verdict) compareMethods(d *schema.Description, old schema.Struct, now *schema.Struct) {
 	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
-		return nil
+		return
 	}
 	for _, was := range old.Methods {
-		if m := methodNamed(now, was.Name); m != nil && !takesArguments(d, was, *m) {
-			names = append(names, old.Name+"."+was.Name)
+		c := newComparison(d)
+		if m := methodNamed(now, was.Name); m != nil && !c.takesArguments(was, *m) {
+			v.Changed = append(v.Changed, old.Name+"."+was.Name)
 		}
+		v.compareConstants(c)
 	}
-	return names
 }
 
-func takesArguments(d *schema.Description, old, now schema.Method) bool {
+func (c *comparison) takesArguments(old, now schema.Method) bool {
 	if len(old.Params) != len(now.Params) || old.Variadic != now.Variadic {
 		return false
 	}
-	c := newComparison(d)
 	c.forArguments = true
 	for i := range old.Params {
 		c.run(step{pair: pair{old: old.Params[i], now: now.Params[i]}})

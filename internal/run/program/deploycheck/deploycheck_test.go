@@ -147,7 +147,7 @@ func TestRollbackToAProgramWithFewerLinkedTypes(t *testing.T) {
 	v := deploy(t, released, rebuilt, released)
 	wantTexts(t, "refusals of the rollback", v.Refusals)
 	wantTexts(t, "warnings of the rollback", v.Warnings, "util.Options")
-	wantTexts(t, "removed type", deploy(t, rebuilt, version("()")).Refusals, "util.Options")
+	wantTexts(t, "removed type", deploy(t, rebuilt, version("()")).Warnings, "util.Options")
 	wantTexts(t, "own package", deploy(t, version("()", "deploycheck.Bonus"), released).Refusals, "Bonus")
 }
 

@@ -69,7 +69,11 @@ func (m *matching) match(old schema.Type) {
 	for _, r := range m.homeless {
 		hasOtherName := func(other route) bool { return other.field().Name != r.field().Name }
 		rivals := slices.DeleteFunc(slices.Clone(m.homeless), hasOtherName)
-		switch places := slices.DeleteFunc(slices.Clone(free), hasOtherName); {
+		places := slices.DeleteFunc(slices.Clone(free), hasOtherName)
+		if len(places) == 0 {
+			places = m.renamedPointer(r, free)
+		}
+		switch {
 		case len(places) == 0:
 			m.lose(r)
 		case len(places) > 1 || len(rivals) > 1:
@@ -79,6 +83,29 @@ func (m *matching) match(old schema.Type) {
 			m.remember(r)
 		}
 	}
+}
+
+// renamedPointer returns the place of an embedded pointer whose type has got another name, if it has one.
+func (m *matching) renamedPointer(r route, free []route) []route {
+	places := slices.DeleteFunc(slices.Clone(free), func(now route) bool { return !m.mayBeRenamed(r.field(), now.field()) })
+	if len(places) != 1 {
+		return nil
+	}
+	target := places[0].field()
+	for _, other := range m.homeless {
+		isRival := other.field().Name == target.Name || m.mayBeRenamed(other.field(), target)
+		if isRival && other.String() != r.String() {
+			return nil
+		}
+	}
+	return places
+}
+
+// mayBeRenamed reports whether two fields are embedded pointers, and the new one promotes all fields of the old one.
+func (m *matching) mayBeRenamed(old, now schema.Field) bool {
+	from, to := m.Types[m.Types[old.Type].Elem], m.Types[m.Types[now.Type].Elem]
+	isGone := func(f schema.Field) bool { return fieldNamed(to, f.Name) == nil }
+	return old.EmbedsPointer && now.EmbedsPointer && !slices.ContainsFunc(from.Fields, isGone)
 }
 
 // keep places the fields that have not moved. in is the new version of the struct at a route, or the zero type.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/token"
 	"slices"
+	"strings"
 
 	"farm/internal/program/schema"
 )
@@ -71,7 +72,9 @@ func storedLibraries(d *schema.Description, structs []schema.Struct) (uses []lib
 			add(f.Type, path+"."+f.Name)
 		}
 		for _, inner := range append([]schema.Ref{t.Key, t.Elem}, t.Holds...) {
-			add(inner, path)
+			if d.Types[d.Held(inner)].Use != schema.Spare {
+				add(inner, path)
+			}
 		}
 	}
 	return uses
@@ -81,17 +84,22 @@ func usesModule(uses []libraryUse, module string) bool {
 	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
 }
 
-// newLibraryWarnings names each unproved module whose private fields the earlier structs have not stored.
-func newLibraryWarnings(d *schema.Description, before []schema.Struct) (warnings []string) {
-	const text = "%s: farm copies private fields of the module %s, and cannot tell whether they mean the same in another process. " +
-		"To be safe, %s. If objects have the field already, %s"
+// newLibraryWarnings returns at most one warning, which lists the unproved modules whose private
+// fields the earlier structs have not stored.
+func newLibraryWarnings(d *schema.Description, before []schema.Struct) []string {
+	const text = "farm copies private fields of these modules, and cannot tell whether they mean the same in another process: %s. " +
+		"To be safe, move each value to a new field with plain data, or with a wrapper that has MarshalBinary, UnmarshalBinary and the tag `farm:\"binary\"`"
+	var list []string
 	known := storedLibraries(d, before)
 	for _, u := range storedLibraries(d, d.Structs) {
 		if !slices.Contains(proved, u.module) && !usesModule(known, u.module) {
-			warnings = append(warnings, fmt.Sprintf(text, u.path, u.module, remedyWrap, remedyReplace))
+			list = append(list, u.module+" ("+u.path+")")
 		}
 	}
-	return warnings
+	if len(list) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf(text, strings.Join(list, ", "))}
 }
 
 // libraryAt returns the library that decides the types of a step. If a library's type has kept its name and its type

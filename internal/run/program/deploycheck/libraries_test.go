@@ -26,7 +26,7 @@ func TestPrivateFieldsOfLibraries(t *testing.T) {
 	const module = "example.com/set"
 	items := []schema.Field{{Name: "items", Type: 3}}
 	first := withSet(module, items, "user")
-	wantTexts(t, "first version", deploy(t, first).Warnings, "Post.Likes: farm copies private fields of the module "+module)
+	wantTexts(t, "first version", deploy(t, first).Warnings, "in another process: "+module+" (Post.Likes). ")
 	wantTexts(t, "second version", deploy(t, first, first).Warnings)
 	wantTexts(t, "proved module", deploy(t, withSet(proved[0], items, "user")).Warnings)
 	wantTexts(t, "exported fields", deploy(t, withSet(module, []schema.Field{{Name: "Items", Type: 3}}, "user")).Warnings)

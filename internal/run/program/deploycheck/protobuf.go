@@ -35,7 +35,7 @@ func (c *comparison) protoFields(t schema.Type) (list []protoField) {
 		case f.Name == "unknownFields", f.Name == "sizeCache", strings.HasPrefix(f.Name, "XXX_"):
 		case c.Types[f.Type].Kind == schema.KindInterface:
 			for _, held := range c.Types[f.Type].Holds {
-				for _, member := range c.Types[c.named(held)].Fields {
+				for _, member := range c.Types[c.Held(held)].Fields {
 					list = append(list, protoField{member, f.Name})
 				}
 			}

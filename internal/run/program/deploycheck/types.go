@@ -3,7 +3,6 @@ package deploycheck
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"farm/internal/program/schema"
 )
@@ -21,6 +20,10 @@ type comparison struct {
 	// linkedPackage is set for a rollback to a program of the seventh release, which links the unused structs of only this
 	// package. It is a prefix of Type.Text.
 	linkedPackage string
+	// oldPackage is the same prefix for the present receiver. linkedAll reports whether the present
+	// program also links the unused types of other packages.
+	oldPackage string
+	linkedAll  bool
 
 	queue      []step // so that each change gets its shortest path, and a deep type needs no stack
 	seen       map[pair]bool
@@ -30,6 +33,10 @@ type comparison struct {
 	lost       []string // the paths of the old fields with data that have no place
 	warnings   []string
 	upgraded   []libraryUse // that have a warning
+
+	withConstants []pair   // whose old types have constants
+	spare         []step   // that wait for compareSpare
+	spareChanged  []string // the texts of the spare types that are gone, or cannot hold their old values
 }
 
 // pair has an old type and the type that must hold its values.
@@ -83,6 +90,9 @@ func (c *comparison) compare(s step) {
 	if !isVersion(old, now) {
 		c.refuseType(s.path, old, now)
 		return
+	}
+	if len(old.Constants) > 0 {
+		c.withConstants = append(c.withConstants, s.pair)
 	}
 	switch old.Kind {
 	case schema.KindArray:
@@ -151,48 +161,4 @@ var numbers = map[schema.Kind]number{
 func (n number) holds(old number) bool {
 	keepsSign, keepsFraction := n.signed || !old.signed, n.isFloat || !old.isFloat
 	return n.bits >= old.bits && keepsSign && keepsFraction
-}
-
-// compareHeld compares the types that an interface can hold. A stored value finds its type by name.
-func (c *comparison) compareHeld(s step) {
-	successors := map[string]schema.Ref{}
-	for _, held := range c.Types[s.now].Holds {
-		successors[c.Types[c.named(held)].ID] = held
-	}
-	var unlinked []string
-	for _, held := range c.Types[s.old].Holds {
-		old := c.Types[c.named(held)]
-		path := s.path + ".(" + c.Types[held].Text + ")"
-		switch now, exists := successors[old.ID]; {
-		case isOneofWrapper(old) && c.Types[s.old].Std:
-		case !exists && c.Types[s.old].Std && c.mayBeUnlinked(old):
-			unlinked = append(unlinked, old.Text)
-		case !exists:
-			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
-				"keep the type with its name and its methods, and an import of its package. "+
-				"An instance of a generic type, or a type that two packages of one name declare, also needs a line such as var _ = Changed[int]{}. If no object holds it, force the change")
-		case c.named(held) == held && c.named(now) != now:
-			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
-		default:
-			c.enqueue(path, c.named(held), c.named(now), s.inKey)
-		}
-	}
-	if len(unlinked) > 0 {
-		c.warn(s.path, "an older farm has built this version, without the types that it does not use. "+
-			"Calls fail in an object that has got one of them since: %.500s", strings.Join(unlinked, ", "))
-	}
-}
-
-// mayBeUnlinked reports whether the new program can lack a type although its source is the same.
-func (c *comparison) mayBeUnlinked(t schema.Type) bool {
-	isAlwaysLinked := t.Kind == schema.KindStruct && strings.HasPrefix(t.Text, c.linkedPackage)
-	return c.linkedPackage != "" && !isAlwaysLinked
-}
-
-// named returns the named type of an element of schema.Type.Holds.
-func (c *comparison) named(held schema.Ref) schema.Ref {
-	if t := c.Types[held]; t.ID == "" {
-		return t.Elem
-	}
-	return held
 }

@@ -27,7 +27,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 		}
 	}
 	if HasMethods(release) {
-		code = s.appendMethods(code, farm)
+		code = s.appendMethods(code, farm, release)
 	}
 	if hasDeployments(release) && len(s.Methods()) > 0 {
 		code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[1]s.InternalDescribe)\n", farm, schema.DescribeCall)

@@ -60,7 +60,7 @@ func (d *decl) isGenericMethod() bool {
 }
 
 // appendMethods appends the statements that register the methods. farm is the local name of the runtime.
-func (s *Source) appendMethods(code []byte, farm string) []byte {
+func (s *Source) appendMethods(code []byte, farm, release string) []byte {
 	methods, types := s.findMethods()
 	if len(methods) == 0 {
 		return code
@@ -68,6 +68,9 @@ func (s *Source) appendMethods(code []byte, farm string) []byte {
 	for _, name := range methods {
 		receiver, method, _ := strings.Cut(name, ".")
 		code = fmt.Appendf(code, "\t%s.InternalRegisterMethod(%q, (*%s).%s)\n", farm, name, receiver, method)
+	}
+	if release == withoutSpareTypes {
+		types = nil
 	}
 	for _, name := range types {
 		code = fmt.Appendf(code, "\t%s.InternalRegisterType([]*%s{})\n", farm, name)
@@ -101,6 +104,9 @@ func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch, releas
 	}
 	p.addVariablesOfImports(imports, files)
 	if release == "95a6677" { // it has linked only the types of the package itself
+		return nil
+	}
+	if release == withoutSpareTypes {
 		return nil
 	}
 	return p.addLinkedTypes(ctx, append(imports, s), files)

@@ -607,6 +607,9 @@ func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	if dyn.MinSize > d.Remaining() {
 		d.Fail("it ends too early")
 	}
+	if d.retyped {
+		checkHeld(dyn)
+	}
 	v, waiting := reflect.New(dyn.Type).Elem(), len(d.atEnd)
 	d.value(dyn, v.Addr().UnsafePointer(), depth+1)
 	if tag == TagBoxed {

@@ -83,3 +83,20 @@ func (d *decoder) mayRefer(memory, target *Plan) bool {
 	}
 	return memory.Size == target.Size
 }
+
+// checkHeld panics with a *ChangedError if a plan would give the content of an interface another
+// type. A named type is the same in each form. But if a field of the type struct{X int} gains a Y,
+// a struct{X int} in an interface must not gain it too. The plan can be nil.
+func checkHeld(pl *Plan) {
+	if pl == nil || pl.Name != "" {
+		return
+	}
+	if pl.reshaped {
+		panic(&ChangedError{DeclaredName(pl.ID), "an interface holds the old form of this struct without a name"})
+	}
+	checkHeld(pl.Key)
+	checkHeld(pl.Elem)
+	for _, f := range pl.Fields {
+		checkHeld(f.Plan)
+	}
+}

@@ -78,6 +78,7 @@ type Plan struct {
 	Reason    string // reason for Refused, see UnserializableError.Reason
 	standIn   bool   // the engine represents this interface type by a struct
 	unnamed   bool   // set while the plan of an unnamed type is being built, before it has an id
+	reshaped  bool   // ID is a struct without a name, and Type is a later form of it
 
 	IsMessage bool // a protobuf message that is stored by its fields, and whose code this process has
 

@@ -198,6 +198,8 @@ type TypeDesc struct {
 	MinSize int  // least size of an encoded value, in bytes
 	Fixed   bool // every encoded value has MinSize bytes
 	state   visitState
+
+	IsHeld bool // an interface holds a value of this type. UnitReader.IndexObjects finds that out
 }
 
 // FieldDesc is the description of a struct's field in encoded bytes.

@@ -22,6 +22,8 @@ type oldTypePlanner struct {
 	known []*Plan // plans of the first types; descs continues their numbering
 	descs []TypeDesc
 	plans map[oldTypeKey]*Plan
+
+	inProgram bool // the caller converts a unit that Decode refuses
 }
 
 // oldTypeKey identifies a pair of a described type and a current type.
@@ -59,7 +61,7 @@ func (d *decoder) oldRootPlans(now []*Plan) []*Plan {
 // It returns nil if the two types have nothing in common.
 func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	if i < len(e.known) {
-		if !(layouts{}).agree(e.known[i], now) {
+		if e.needsConversion(i, now) || !(layouts{}).agree(e.known[i], now) {
 			return nil
 		}
 		return e.known[i]
@@ -107,14 +109,23 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	}
 	if d.Name == "" {
 		p.ID = UnnamedID(p)
+		p.reshaped = d.Kind == Struct && p.ID != now.ID
 	}
 	return p
+}
+
+// needsConversion reports whether a program must convert a known type even if the layouts agree.
+// Otherwise a *float64 and a *Euros could share their target, which Encode would refuse at the end
+// of each call. A cell gets that refusal at once, and so keeps its old types.
+func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
+	return e.inProgram && e.known[i].HasRefs && e.known[i].ID != now.ID
 }
 
 // fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides the size.
 func (e *oldTypePlanner) fieldPlan(i int, now *Plan) *Plan {
 	areStructs := i < len(e.known) && e.known[i].Kind == Struct && now.Kind == Struct
-	if areStructs && now.Name == "" && (layouts{}).fieldsAgree(e.known[i], now) {
+	mayStay := areStructs && now.Name == "" && !e.needsConversion(i, now)
+	if mayStay && (layouts{}).fieldsAgree(e.known[i], now) {
 		return e.known[i]
 	}
 	return e.plan(i, now)

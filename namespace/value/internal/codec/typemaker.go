@@ -32,6 +32,7 @@ func (d *decoder) dynamicTypes(static *TypeTable) {
 	d.retyped = true
 	known := d.plans[:m.base]
 	e := oldTypePlanner{r: &d.Reader, known: known, descs: m.descs, plans: map[oldTypeKey]*Plan{}}
+	_, e.inProgram = d.codec.Engine.(ProgramEngine)
 	for i, pl := range d.plans[m.base:] {
 		d.plans[m.base+i] = e.plan(m.base+i, pl)
 		if d.plans[m.base+i] == nil {

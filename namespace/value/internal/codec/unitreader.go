@@ -127,6 +127,7 @@ func (v *UnitReader) Skip(t, depth int) {
 		}
 	case Interface:
 		if t, ok := v.InterfaceType(); ok {
+			v.Descs[t].IsHeld = true
 			v.Skip(t, depth+1)
 		}
 	case Function:

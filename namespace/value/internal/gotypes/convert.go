@@ -123,56 +123,6 @@ func (c *converter) unit(table *codec.TypeTable, header []byte) []byte {
 	return codec.AppendBytes(head, c.out)
 }
 
-// keepsBodies reports whether a part is a whole unit that needs only another header. Its types and the types of
-// the table may differ only in their names and tags.
-func (m Mode) keepsBodies(p part, table *codec.TypeTable) bool {
-	if !p.isRoot() || staticTypes(p.Data) != len(table.Plans) {
-		return false
-	}
-	is := func(number int, pl *codec.Plan) bool {
-		return pl == nil || (number < len(table.Plans) && table.Plans[number].ID == pl.ID)
-	}
-	for i, to := range table.Plans {
-		d := &p.Descs[i]
-		nameCounts := d.Kind == codec.Opaque || d.Pkg == valuejson.StdPath || to.Pkg == valuejson.StdPath
-		switch {
-		case d.Kind != to.Kind, d.Len != to.Len, !is(d.Key, to.Key), !is(d.Elem, to.Elem):
-			return false
-		case nameCounts && (d.Pkg != to.Pkg || d.Name != to.Name):
-			return false
-		case d.Kind == codec.Function, d.Kind == codec.Interface && (m != Exact || d.Text != to.ID):
-			return false
-		case !slices.EqualFunc(d.Fields, to.Fields, func(f codec.FieldDesc, g codec.Field) bool { return f.Name == g.Name && is(f.Type, g.Plan) }):
-			return false
-		case to.HasMessageFields() && !codec.NamesKeepMeaning(p.planner.PlanOf(i), to):
-			return false
-		}
-	}
-	for i := len(table.Plans); i < len(p.Descs); i++ {
-		if !isKnown(p.planner.PlanOf(i)) {
-			return false
-		}
-	}
-	return true
-}
-
-// staticTypes returns the number of types in the static header of a unit with one root.
-func staticTypes(unit []byte) int {
-	r := codec.Reader{Data: unit, Offset: 2}
-	return r.Int()
-}
-
-// withHeader replaces the static header of a unit with one root.
-func withHeader(unit, header []byte) []byte {
-	if bytes.HasPrefix(unit, header) {
-		return unit
-	}
-	r := codec.Reader{Data: unit, Offset: 2}
-	r.ReadTypes(nil, r.Int())
-	r.Int()
-	return codec.AppendBytes(slices.Clone(header), unit[r.Offset:])
-}
-
 // converter encodes a value again with another type. It numbers objects and types as Encode does.
 type converter struct {
 	mode    Mode

@@ -22,6 +22,7 @@ func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func
 	variables := d.describe(r.plan)
 	for i := range variables.Fields { // each field is a variable, whether it is embedded or not
 		variables.Fields[i].Embedded, variables.Fields[i].Open = false, false
+		variables.Fields[i].EmbedsPointer = false
 	}
 	s.Fields = to.Add(variables)
 }
@@ -92,6 +93,9 @@ func (d *describer) describe(p *codec.Plan) schema.Type {
 	if p.Name != "" || t.Kind == schema.KindOpaque || t.Kind == schema.KindInterface {
 		t.ID = p.ID
 	}
+	if canHaveConstants(p) {
+		t.Package = p.Type.PkgPath()
+	}
 	switch t.Kind {
 	case schema.KindArray, schema.KindSlice, schema.KindPointer, schema.KindMap:
 		t.Key, t.Elem = d.add(p.Key), d.add(p.Elem)
@@ -106,6 +110,12 @@ func (d *describer) describe(p *codec.Plan) schema.Type {
 	default:
 	}
 	return t
+}
+
+// canHaveConstants reports whether stored values can stand for constants that an edit may change.
+func canHaveConstants(p *codec.Plan) bool {
+	isBasic := p.Kind <= codec.String && p.Encoding == nil
+	return isBasic && p.Type != nil && !codec.IsStdPackage(p.Type.PkgPath())
 }
 
 func describedKind(p *codec.Plan) schema.Kind {
@@ -147,6 +157,7 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 		tag := reflect.StructTag(f.Tag)
 		described := schema.Field{Name: f.Name, Type: d.add(f.Plan), Removed: isNeverStored(tag), Embedded: promotesField(p, f)}
 		described.Open = described.Embedded && f.Embedded // stored values have only this mark
+		described.EmbedsPointer = embedsPointer(f)
 		if d.receiver == nil {
 			described.JSON = tag.Get("json")
 		} else {

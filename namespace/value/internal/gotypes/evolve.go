@@ -90,7 +90,7 @@ type place struct {
 // placesIn returns the places of the fields of a struct. Fields match by their Go names, and can move into or out of embedded structs.
 func (p part) placesIn(to *codec.Plan) []place {
 	return cached(&p.places, typePair{p.typ, to}, func() []place {
-		f := placeFinder{to: to, homeless: map[string][]*place{}}
+		f := placeFinder{to: to, homeless: map[string][]*place{}, pointers: map[string]*codec.Plan{}}
 		places := f.keep(p, to, nil)
 		free := map[string][][]int{}
 		f.findFree(to, nil, free)
@@ -99,14 +99,16 @@ func (p part) placesIn(to *codec.Plan) []place {
 				list[0].path = free[name][0]
 			}
 		}
+		f.placeRenamedPointers(free)
 		return places
 	})
 }
 
 type placeFinder struct {
 	to       *codec.Plan
-	taken    [][]int             // paths of the fields that have not moved
-	homeless map[string][]*place // the other fields, by their names
+	taken    [][]int                // paths of the fields that have not moved
+	homeless map[string][]*place    // the other fields, by their names
+	pointers map[string]*codec.Plan // the structs behind the embedded pointers among them
 	visits   int
 }
 
@@ -136,6 +138,9 @@ func (f *placeFinder) keep(p part, in *codec.Plan, path []int) []place {
 			places[i].inner = f.keep(x, nil, nil)
 		case target < 0:
 			f.homeless[from.Name] = append(f.homeless[from.Name], &places[i])
+			if embedsPointer(from) {
+				f.pointers[from.Name] = from.Plan.Elem
+			}
 		case promotesField(p.plan(), from) && promotesField(in, in.Fields[target]):
 			places[i].inner = f.keep(x, in.Fields[target].Plan, inner)
 		default:
@@ -158,6 +163,37 @@ func (f *placeFinder) findFree(in *codec.Plan, path []int, free map[string][][]i
 			free[g.Name] = append(free[g.Name], inner)
 		}
 	}
+}
+
+// placeRenamedPointers pairs the embedded pointers whose names have changed with their types. *Core
+// takes the place of *Base if it promotes all fields of Base, so that a selector such as x.ID keeps
+// its value, and if neither has a second candidate.
+func (f *placeFinder) placeRenamedPointers(free map[string][][]int) {
+	candidates, claims := map[string][]string{}, map[string]int{}
+	for old, from := range f.pointers {
+		for name, paths := range free {
+			f.visit()
+			last := len(paths[0]) - 1
+			g := fieldByPath(f.to, paths[0][:last]).Fields[paths[0][last]]
+			isGone := func(x codec.Field) bool { return x.Name != "_" && g.Plan.Elem.FieldIndex(x.Name) < 0 }
+			if embedsPointer(g) && !slices.ContainsFunc(from.Fields, isGone) {
+				candidates[old] = append(candidates[old], name)
+				claims[name] += len(paths) * len(f.homeless[old])
+			}
+		}
+	}
+	for old, names := range candidates {
+		isRenamed := free[old] == nil && f.homeless[names[0]] == nil
+		if isRenamed && len(names) == 1 && claims[names[0]] == 1 {
+			f.homeless[old][0].path = free[names[0]][0]
+		}
+	}
+}
+
+// embedsPointer reports whether a field is an embedded pointer to a program's struct with fields.
+func embedsPointer(f codec.Field) bool {
+	isEmbedded := f.Embedded && f.Plan.Kind == codec.Pointer
+	return isEmbedded && len(f.Plan.Elem.Fields) > 0 && !codec.IsLibrary(f.Plan.Elem.Pkg)
 }
 
 // promotesField reports whether a field is an embedded struct of a program.

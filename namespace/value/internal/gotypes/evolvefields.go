@@ -12,7 +12,8 @@ import (
 
 // evolution is the state of a converter that writes the fields of a receiver.
 type evolution struct {
-	types *programTypes
+	types   *programTypes
+	structs map[*codec.Plan]*codec.Plan // results of presentStruct
 }
 
 // evolve returns a unit with the present types of its fields. It has the results of Receiver.convert.
@@ -64,6 +65,8 @@ func (c *converter) presentType(stored *codec.Plan) *codec.Plan {
 			c.fail("an interface holds a %s: %v", stored.Name, err)
 		}
 		return codec.PlanOf(t, rt)
+	case stored.Name == "" && stored.Kind == codec.Struct:
+		return c.presentStruct(stored)
 	case stored.Name != "", stored.Elem == nil:
 		return stored
 	}
@@ -74,7 +77,24 @@ func (c *converter) presentType(stored *codec.Plan) *codec.Plan {
 	if now.Elem == stored.Elem && now.Key == stored.Key {
 		return stored
 	}
+	if now.Kind == codec.Array {
+		now.MinSize = now.Len * now.Elem.MinSize
+	}
 	now.ID = codec.UnnamedID(now)
 	// The converter remembers its decisions for each plan, so all values of a type need the same one.
 	return cached(&c.types, now.ID, func() *codec.Plan { return now })
+}
+
+// presentStruct is presentType for a struct without a name, whose fields can have the program's types.
+func (c *converter) presentStruct(stored *codec.Plan) *codec.Plan {
+	return cached(&c.evolution.structs, stored, func() *codec.Plan {
+		now := &codec.Plan{Kind: codec.Struct}
+		for _, f := range stored.Fields {
+			f.Plan = c.presentType(f.Plan)
+			now.Fields = append(now.Fields, f)
+			now.MinSize += f.Plan.MinSize
+		}
+		now.ID = codec.UnnamedID(now)
+		return now
+	})
 }

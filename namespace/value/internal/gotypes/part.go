@@ -393,7 +393,8 @@ func (p part) match(to *codec.Plan) *fieldMatch {
 	})
 }
 
-// copiesTo reports whether the part has no references, and its bytes mean the same for another type.
+// copiesTo reports whether the part has no references, and its bytes mean the same for another type. Such bytes
+// have no numbers of types or objects, so they depend only on the kinds and on the order of the fields.
 func (p part) copiesTo(to *codec.Plan) bool {
 	d := p.desc()
 	switch {
