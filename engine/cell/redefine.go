@@ -28,6 +28,10 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 			}
 		}
 	}
+	for n, pos := range cc.derivedTypes() {
+		changed[cc.pkg.Scope().Lookup(n)] = true
+		typeChanges[n] = cc.c.positionText(pos)
+	}
 	if len(changed) == 0 {
 		return nil, typeChanges
 	}

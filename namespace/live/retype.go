@@ -58,6 +58,11 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	if len(u.TypeChanges) == 0 && len(u.GuestMembers) > 0 && item.HoldsFuncs(t.live.items[item.VarPrefix+names[0]]) {
 		return &ns.CompileError{Msgs: []string{fmt.Sprintf(`%s holds a function that no longer fits the types of an imported namespace: remove it with "farm remove"`, names[0])}}
 	}
+	changed, isChanged := errors.AsType[*value.ChangedError](err)
+	if len(u.TypeChanges) == 0 && isChanged { // an earlier release has accepted the change
+		const text = `the value of %s no longer fits, because %v: restore the old declarations, or remove it with "farm remove"`
+		return &ns.CompileError{Msgs: []string{fmt.Sprintf(text, strings.Join(names, ", "), changed)}}
+	}
 	if len(u.TypeChanges) == 0 {
 		return err
 	}
@@ -68,8 +73,8 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 		return nil
 	}
 	name, reason := slices.Sorted(maps.Keys(u.TypeChanges))[0], ""
-	if e, ok := errors.AsType[*value.ChangedError](err); ok {
-		name, reason = e.Type, ": "+e.Reason
+	if isChanged {
+		name, reason = changed.Type, ": "+changed.Reason
 	}
 	pos := cmp.Or(u.TypeChanges[name], "1:1")
 	text := "%s: type %s is changed but %s still holds a value that does not fit%s: remove it, or define it again in this cell"

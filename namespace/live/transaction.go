@@ -110,6 +110,9 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error)
 	if err := t.loadVars(u); err != nil {
 		return err
 	}
+	if err := t.warnOfOldForms(u); err != nil {
+		return err
+	}
 	t.live.opt.Storing.Gauge.BeforeRunning()
 	for _, v := range u.Out {
 		t.inst.vars[v.Name].clear()

@@ -1,0 +1,145 @@
+package live
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"farm/internal/dev/seeds"
+	ns "farm/namespace"
+)
+
+// After an edit of its types, a stored value must equal the value that the new code builds itself,
+// with the same types in its interfaces and the same shared pointers, or else farm must refuse.
+
+// The program in testdata/edits covers the fields of methods, declared variables and messages.
+// Reflection cannot make named types, so the test compiles it with the generated versions.
+func TestGeneratedEditsOfPrograms(t *testing.T) {
+	const function = "func() version {\n%svar want Root\n%sreturn version{&want, []any{%s}, func(v any) bool { x := v.(*Root); return x != nil && %s }}\n}"
+	var source strings.Builder
+	source.WriteString("package main\n\nvar edits = []edit{\n")
+	for seed := range seeds.Range(200, 1000) {
+		onlyPlain := seed%3 == 0
+		old, now := generateEdit(seed, onlyPlain)
+		fmt.Fprintf(&source, "{%q, %t", fmt.Sprintf("seed %d:\n%s%sbecomes\n%s", seed, old.types, old.statements, now.types), onlyPlain)
+		for _, v := range []editVersion{old, now} {
+			samples := ""
+			for line := range strings.Lines(v.types) {
+				samples += "(*" + strings.Fields(line)[1] + ")(nil), "
+			}
+			fmt.Fprintf(&source, ", "+function, v.types, v.statements, samples, v.shares)
+		}
+		source.WriteString("},\n")
+	}
+	dir := t.TempDir()
+	file, overlay := filepath.Join(dir, "edits.go"), filepath.Join(dir, "overlay.json")
+	replaced := fmt.Sprintf(`{"Replace": {"testdata/edits/edits.go": %q}}`, file)
+	for path, text := range map[string]string{file: source.String() + "}\n", overlay: replaced} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := exec.CommandContext(t.Context(), "go", "run", "-overlay", overlay, "./testdata/edits").CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestGeneratedEditsOfCells(t *testing.T) {
+	onEngines(t, func(t *testing.T, engine string) {
+		all, kept := 0, 0
+		for seed := range seeds.Range(100, 1000) {
+			all++
+			if editInCells(t, engine, seed) {
+				kept++
+			}
+		}
+		t.Logf("%d of %d values are kept", kept, all)
+		if kept < all/10 {
+			t.Error("too many edits are refused")
+		}
+	})
+}
+
+// editInCells reports whether an edit keeps the value without a refusal or a warning.
+func editInCells(t *testing.T, engine string, seed uint64) bool {
+	old, now := generateEdit(seed, false)
+	for line := range strings.Lines(old.types) {
+		if !strings.Contains(now.types, "type "+strings.Fields(line)[1]+" ") {
+			return false // a cell cannot rename a type: the old one stays
+		}
+	}
+	var stderr bytes.Buffer
+	l := newOn(t, engine, LoadOptions{Stderr: &stderr})
+	defer l.Close()
+	mustRun(t, l, old.types+"var x Root\n{\nvar want Root\n"+old.statements+"x = want\n}")
+	_, err := run(t, l, now.types)
+	_, isOfCell := errors.AsType[*ns.CompileError](err)
+	isRefusal := unkept(err) || (isOfCell && strings.Contains(err.Error(), "does not fit"))
+	if isRefusal || strings.Contains(stderr.String(), "cannot convert") {
+		return false
+	}
+	check := now.leaves + " && " + now.shares
+	if engine == ns.EngineVM { // yaegi refuses DeepEqual with interfaces
+		check = "import \"reflect\"\nvar want Root\n{\n" + now.statements + "}\nreflect.DeepEqual(x, want) && " + check
+	}
+	var r ns.RunResult
+	if err == nil {
+		r, err = run(t, l, check)
+	}
+	if string(r.JSON) != "true" {
+		t.Errorf("wrong value (%v) for seed %d:\n%s%sbecomes\n%s", err, seed, old.types, old.statements, now.types)
+	}
+	return true
+}
+
+func TestTypesThatChangeThroughOtherDeclarations(t *testing.T) {
+	const week = "const Days = 2\nconst Slots = 2 * Days\ntype Week struct{ Hours [Slots]int }\nx := Week{[Slots]int{7}}"
+	onEngines(t, func(t *testing.T, engine string) {
+		for _, c := range []struct{ first, edit, refusal, look string }{
+			{week, "const Days = 3", "type Week is changed but x still holds a value that does not fit: field Hours was [4]int and is [6]int", "x.Hours[0]"},
+			{week, "const Days = 1 + 1", "", "x.Hours[0]"},
+			{week, "const Days = 3\nx = Week{[Slots]int{5: 7}}", "", "x.Hours[5]"},
+			{"type A struct{ N int }\ntype B A\nx := B{7}", "type A struct{ N string }", "type B is changed but x", "x.N"},
+			{"type A = int\ntype B struct{ N A }\nfunc (B) M() {}\nx := []any{B{7}}", "type A = string", "type B is changed but x", "x[0].(B).N"},
+		} {
+			l := newOn(t, engine, LoadOptions{})
+			t.Cleanup(l.Close)
+			mustRun(t, l, c.first)
+			if _, err := run(t, l, c.edit); (err == nil) != (c.refusal == "") || !strings.Contains(text(err), c.refusal) {
+				t.Errorf("%s: got %v, want %q", c.edit, err, c.refusal)
+			}
+			wantJSON(t, reloaded(t, l), c.look, "7")
+		}
+	})
+}
+
+func TestYaegiWarnsOfValuesWithAnOldForm(t *testing.T) {
+	const paid = "type Paid struct{ cents int }\n"
+	for edit, warns := range map[string]bool{
+		"type Paid struct{ cents, fee int }":                    true,
+		"type Paid struct{ cents int `json:\"c\"` }":            true,
+		"type Paid struct{ cents, fee int }\nevents := []any{}": false,
+		"type Plan struct{ Days, Price int }":                   false,
+		paid:                                                    false,
+	} {
+		var stderr bytes.Buffer
+		l := newOn(t, ns.EngineYaegi, LoadOptions{Stderr: &stderr})
+		t.Cleanup(l.Close)
+		mustRun(t, l, paid+"type Plan struct{ Days int }\nevents, last, plans := []any{&Paid{7}}, Paid{}, map[Plan]any{{1}: 2}")
+		mustRun(t, l, edit)
+		if got := stderr.String(); (got != "") != warns || strings.Contains(got, "interfaces of events, so") != warns {
+			t.Errorf("%s: the cell prints %q", edit, got)
+		}
+		if warns { // the advice works
+			mustRun(t, l, paid+"last = Paid{}")
+			wantJSON(t, reloaded(t, l), "events[0].(*Paid).cents", "7")
+		}
+	}
+}

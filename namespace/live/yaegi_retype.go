@@ -1,0 +1,115 @@
+package live
+
+import (
+	"fmt"
+	"go/types"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	ns "farm/namespace"
+	"farm/namespace/internal/item"
+	"farm/namespace/value"
+)
+
+// On yaegi, an empty interface stores most values with the form of their type, but without its
+// name. After a change of the type, no assertion matches these values. farm cannot convert them,
+// because another type can have the same form, so the cell that changes the type gets a warning.
+
+// warnOfOldForms names the variables that can hold such values of the types that a unit changes.
+func (t *tx) warnOfOldForms(u *unit) error {
+	const text = "%s: warning: type %s is changed, but the engine yaegi cannot convert its values in the interfaces of %s, so they no longer have that type. " +
+		"Restore the old declaration, or set these values again. A namespace with --engine vm converts them.\n"
+	if t.live.engine != ns.EngineYaegi || len(u.TypeChanges) == 0 {
+		return nil
+	}
+	changed, err := u.reshapedTypes()
+	if err != nil || len(changed) == 0 {
+		return err
+	}
+	forms, err := t.live.heldForms(u)
+	if err != nil {
+		return err
+	}
+	for _, old := range changed {
+		var holders []string
+		for _, name := range slices.Sorted(maps.Keys(forms)) {
+			if slices.ContainsFunc(forms[name], func(rt reflect.Type) bool { return containsForm(rt, old.Type()) }) {
+				holders = append(holders, name)
+			}
+		}
+		if len(holders) > 0 {
+			fmt.Fprintf(t.live.opt.Stderr, text, u.TypeChanges[old.Name()], old.Name(), strings.Join(holders, ", "))
+		}
+	}
+	return nil
+}
+
+// reshapedTypes returns the old versions of the types that get another underlying type.
+func (u *unit) reshapedTypes() (list []types.Object, err error) {
+	before, err := u.Before.Types()
+	if err != nil {
+		return nil, err
+	}
+	after, err := u.Env.Types()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(u.TypeChanges)) {
+		old, now := before.Scope().Lookup(name), after.Scope().Lookup(name)
+		if old == nil || now == nil || types.IsInterface(old.Type()) {
+			continue
+		}
+		if old.Type().Underlying().String() != now.Type().Underlying().String() {
+			list = append(list, old)
+		}
+	}
+	return list, nil
+}
+
+// heldForms returns the types in the interfaces of each variable whose value outlasts a unit.
+func (l *Loaded) heldForms(u *unit) (map[string][]reflect.Type, error) {
+	isReplaced := func(name string) bool { return u.Env.Vars[name] == "" || slices.Contains(u.Overwritten, name) }
+	forms := map[string][]reflect.Type{}
+	for key, b := range l.items {
+		owner, isVariable := strings.CutPrefix(key, item.VarPrefix)
+		if !isVariable {
+			continue
+		}
+		v, err := item.ParseVar(key, b)
+		if err != nil {
+			return nil, err
+		}
+		if v.Owner != "" {
+			continue
+		}
+		held, err := value.HeldTypes(v.Data)
+		if err != nil {
+			return nil, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, owner, err)
+		}
+		for _, name := range slices.DeleteFunc(append([]string{owner}, v.Shares...), isReplaced) {
+			forms[name] = held
+		}
+	}
+	return forms, nil
+}
+
+// containsForm reports whether a run-time type, or one of its parts, can stand for a declared type.
+func containsForm(rt reflect.Type, t types.Type) bool {
+	if rt.PkgPath() != "" { // it can be the underlying type, as in "type Wait time.Duration"
+		return rt.Kind().String() == t.Underlying().String()
+	}
+	if hasForm(t, rt, 0) {
+		return true
+	}
+	switch rt.Kind() {
+	case reflect.Map:
+		return containsForm(rt.Key(), t) || containsForm(rt.Elem(), t)
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return containsForm(rt.Elem(), t)
+	case reflect.Struct:
+		return slices.ContainsFunc(slices.Collect(rt.Fields()), func(f reflect.StructField) bool { return containsForm(f.Type, t) })
+	}
+	return false
+}
