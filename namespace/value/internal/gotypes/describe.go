@@ -157,7 +157,7 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 		tag := reflect.StructTag(f.Tag)
 		described := schema.Field{Name: f.Name, Type: d.add(f.Plan), Removed: isNeverStored(tag), Embedded: promotesField(p, f)}
 		described.Open = described.Embedded && f.Embedded // stored values have only this mark
-		described.EmbedsPointer = embedsPointer(f)
+		described.EmbedsPointer = embedsPointer(p, f)
 		if d.receiver == nil {
 			described.JSON = tag.Get("json")
 		} else {

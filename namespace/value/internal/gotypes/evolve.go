@@ -3,6 +3,7 @@ package gotypes
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"farm/namespace/value/internal/codec"
 	"farm/namespace/value/internal/valuejson"
@@ -138,7 +139,7 @@ func (f *placeFinder) keep(p part, in *codec.Plan, path []int) []place {
 			places[i].inner = f.keep(x, nil, nil)
 		case target < 0:
 			f.homeless[from.Name] = append(f.homeless[from.Name], &places[i])
-			if embedsPointer(from) {
+			if embedsPointer(p.plan(), from) {
 				f.pointers[from.Name] = from.Plan.Elem
 			}
 		case promotesField(p.plan(), from) && promotesField(in, in.Fields[target]):
@@ -174,9 +175,10 @@ func (f *placeFinder) placeRenamedPointers(free map[string][][]int) {
 		for name, paths := range free {
 			f.visit()
 			last := len(paths[0]) - 1
-			g := fieldByPath(f.to, paths[0][:last]).Fields[paths[0][last]]
+			owner := fieldByPath(f.to, paths[0][:last])
+			g := owner.Fields[paths[0][last]]
 			isGone := func(x codec.Field) bool { return x.Name != "_" && g.Plan.Elem.FieldIndex(x.Name) < 0 }
-			if embedsPointer(g) && !slices.ContainsFunc(from.Fields, isGone) {
+			if embedsPointer(owner, g) && !slices.ContainsFunc(from.Fields, isGone) {
 				candidates[old] = append(candidates[old], name)
 				claims[name] += len(paths) * len(f.homeless[old])
 			}
@@ -191,9 +193,14 @@ func (f *placeFinder) placeRenamedPointers(free map[string][][]int) {
 }
 
 // embedsPointer reports whether a field is an embedded pointer to a program's struct with fields.
-func embedsPointer(f codec.Field) bool {
-	isEmbedded := f.Embedded && f.Plan.Kind == codec.Pointer
-	return isEmbedded && len(f.Plan.Elem.Fields) > 0 && !codec.IsLibrary(f.Plan.Elem.Pkg)
+// A receiver stores an embedded *geo.Point as the field Point *geo_Point, so there only the name shows it.
+func embedsPointer(pl *codec.Plan, f codec.Field) bool {
+	elem := f.Plan.Elem
+	if f.Plan.Kind != codec.Pointer || len(elem.Fields) == 0 || codec.IsLibrary(elem.Pkg) {
+		return false
+	}
+	mayBeEmbedded := pl.Type == nil || goField(pl, f.Name).Anonymous
+	return f.Embedded || (mayBeEmbedded && strings.HasSuffix(elem.Name, "_"+f.Name))
 }
 
 // promotesField reports whether a field is an embedded struct of a program.
