@@ -62,7 +62,7 @@ func (c *converter) presentType(stored *codec.Plan) *codec.Plan {
 	case stored.Pkg == codec.DeclaredPath:
 		t, rt, err := types.Named(stored.Pkg, stored.Name)
 		if err != nil {
-			c.fail("an interface holds a %s: %v", stored.Name, err)
+			c.fail("an interface holds a %s: %v; roll back, or restore that type", stored.Name, err)
 		}
 		return codec.PlanOf(t, rt)
 	case stored.Name == "" && stored.Kind == codec.Struct:
