@@ -22,7 +22,8 @@ const (
 // compareConstants warns of the changed constants of the types that a comparison has paired.
 func (v *Verdict) compareConstants(c *comparison) {
 	const text = "the constants of %s have changed, but objects and waiting messages keep their old values: %s. " +
-		"If that changes their meaning, roll back now, keep the value of each old constant, and give new constants unused values, as at the end of a list with iota"
+		"If this version undoes such a change, keep it, and correct what was stored in between. " +
+		"Otherwise roll back if stored values get another meaning, and give new constants unused values, as at the end of a list with iota"
 	for _, p := range c.withConstants {
 		old, now := c.Types[p.old], &c.Types[p.now]
 		changes, removed := changedConstants(old.Constants, now.Constants)

@@ -143,3 +143,9 @@ func TestReplacedFieldLeavesTheInterfacesAlone(t *testing.T) {
 		t.Errorf("the event is %#v", event)
 	}
 }
+
+// A second rollback would bring the harmful version back.
+func TestRollbackOfConstantsAdvisesNoRollback(t *testing.T) {
+	good, bad := withStates("Open=0 Sent=1", true), withStates("Open=0 Paid=1 Sent=2", true)
+	wantTexts(t, "rollback", deploy(t, good, bad, good).Warnings, "If this version undoes such a change, keep it")
+}
