@@ -80,6 +80,9 @@ func (v *Verdict) limitConstants() {
 	room := maxConstants
 	for i := range v.Description.Types {
 		t := &v.Description.Types[i]
+		if t.Use == schema.Spare { // no check reads them, and one field of the type any brings all of a module
+			t.Constants = nil
+		}
 		if len(t.Constants) > room {
 			t.Constants = nil
 			dropped = append(dropped, t.Text)

@@ -149,3 +149,10 @@ func TestRollbackOfConstantsAdvisesNoRollback(t *testing.T) {
 	good, bad := withStates("Open=0 Sent=1", true), withStates("Open=0 Paid=1 Sent=2", true)
 	wantTexts(t, "rollback", deploy(t, good, bad, good).Warnings, "If this version undoes such a change, keep it")
 }
+
+func TestConstantsOfSpareTypesTakeNoRoom(t *testing.T) {
+	d := withHeld("money.Code", "int", schema.Spare)
+	d.Types[3] = schema.Type{Kind: "int", ID: "money.Code", Text: "money.Code", Use: schema.Spare}
+	d.Types[3].Constants = make([]schema.Constant, maxConstants+1)
+	wantTexts(t, "spare", deploy(t, d).Warnings)
+}
