@@ -46,8 +46,12 @@ func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
 	return nil
 }
 
-// checkMessage checks the address of a message to a method, and its arguments if the farm knows the receiver.
+// checkMessage checks the options of a message. Of a message to a method, it also checks the address,
+// and the arguments if the farm knows the receiver.
 func (f *Farm) checkMessage(m Message) error {
+	if err := checkOptions(&m.Task, f.now); err != nil {
+		return err
+	}
 	if !strings.Contains(m.Call, ".") {
 		return nil
 	}

@@ -43,6 +43,8 @@ func TestFarmRefusesWhatAFarmRefuses(t *testing.T) {
 	request := farm.To("seat").Reply((*Cart).Done)
 	for want, mistake := range map[string]func(*Cart){
 		"contains '@'":                   func(*Cart) { farm.To("a@b").Send((*Order).Pay) },
+		`queue name "a b"`:               func(*Cart) { request.With(farm.Task{Queue: "a b"}).Send((*Seat).Reserve, "a") },
+		"out of range":                   func(*Cart) { request.After(101*year).Send((*Seat).Reserve, "a") },
 		"is empty":                       func(*Cart) { farm.To("").Send((*Order).Pay) },
 		"it takes 1, and the call has 0": func(*Cart) { request.Send("Seat.Reserve") },
 		"is not a method":                func(*Cart) { request.Send("Seat.Reserved") },

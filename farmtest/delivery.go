@@ -25,7 +25,12 @@ type delivery struct {
 }
 
 // Advance moves the farm's clock, and delivers the messages in the order of their times. That clock begins at the time of New.
-// It does not move time.Now, so a method that passes time.Now().Add(d) to At should use After(d) instead.
+//
+// Advance does not move time.Now. If the methods read that, run the test in [testing/synctest.Test],
+// and move both clocks to each time at which a timer is due:
+//
+//	time.Sleep(24 * time.Hour) // returns at once
+//	f.Advance(24 * time.Hour)
 func (f *Farm) Advance(by time.Duration) {
 	f.t.Helper()
 	end := f.now.Add(max(by, 0))

@@ -20,7 +20,7 @@ import (
 //	order := farmtest.Object[Order](f, "order-1")
 //
 // A method that returns an error changes nothing. The test fails if no caller or reply hears that error, and if a method panics.
-// It also fails if a farm could not store a field, or would refuse the address or the arguments of a message.
+// It also fails if a farm could not store a field, or would refuse the address, the options or the arguments of a message.
 // Each call finds the fields as a new process would, so those with the tag `farm:"-"` are zero.
 // Messages follow their start times, deadlines, retries, IDs, unique keys and dependencies, but no backoffs or limits.
 // A Farm is not safe for concurrent use.

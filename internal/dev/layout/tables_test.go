@@ -80,7 +80,8 @@ var groups = []place{
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: ".", uses: []string{"internal/run/program/host", "internal/base/text/plainjson"}, tests: []string{"engine/cell"}},
-	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"}, tests: []string{"internal/taskopts"}},
+	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"},
+		tests: []string{"api", "internal/taskopts", "replica/apiconv", "replica/validate", "scheduler"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
 	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
