@@ -63,6 +63,10 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	}
 	stops("retrying")
 
+	c.token(tasks.TokenOptions{Name: "web", Role: tasks.RoleCall, Namespaces: []string{"*"}, Handlers: []string{"A.Pay"}, Lifetime: time.Hour})
+	await("token: the calls with token web.")
+	must(admin.RemoveToken(ctx, "web"))
+
 	ann := c.login(c.token(tasks.TokenOptions{Name: "ann", Role: tasks.RoleRun, Lifetime: time.Hour}))
 	must(ann.Schedule(ctx, tasks.Schedule{Name: "tick", Spec: "@yearly", Task: tasks.Task{Source: "1"}}))
 	await("token: schedule tick stops at")

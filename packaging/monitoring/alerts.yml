@@ -134,8 +134,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Schedules or workers of {{ $labels.job }} stop soon, because their token expires"
-          description: "`farm status` names them. Use `farm cron hand-over`, or restart the workers with a new token."
+          summary: "Schedules, workers or calls of {{ $labels.job }} stop soon, because their token expires"
+          description: "`farm status` names them. Use `farm cron hand-over`, or restart the workers or clients with a new token."
 
       - alert: FarmTasksRetrying
         expr: max by (job) (farm_problems{kind="retrying"}) > 0

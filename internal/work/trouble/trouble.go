@@ -27,7 +27,7 @@ const (
 	Paused   Kind = "paused"   // tasks are in a paused queue
 	Waiting  Kind = "waiting"  // old tasks still wait for a condition
 	Schedule Kind = "schedule" // a schedule cannot submit its task
-	Token    Kind = "token"    // the token of a schedule or worker expires soon
+	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
@@ -61,6 +61,7 @@ type Facts struct {
 	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
 	// revoked tokens.
 	Expiry   map[string]int64
+	Callers  []Caller
 	IdleJobs []IdleJob
 	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
 	ExpiredFailures map[string]ExpiredFailures
@@ -88,6 +89,7 @@ func Find(facts Facts) []*api.Problem {
 	f.waitingTasks()
 	f.schedules()
 	f.workers()
+	f.callers()
 	f.silentWorkers()
 	f.asideWorkers()
 	f.jobs()

@@ -19,6 +19,7 @@ func healthy() Facts {
 		Overview: &api.Overview{Queues: []*api.QueueActivity{{Name: "q"}},
 			Waiting: []*api.WaitingGroup{{Queue: "q", Reason: "a worker", Count: 2}, {Queue: "q", Reason: "a change", Count: 1, Blocked: true, Oldest: now - int64(MaxWait)}}},
 		Limits:   []*api.LimitUsage{{Name: "namespace_items", Object: "shop", Used: NearPercent, Max: 100}},
+		Callers:  []Caller{{Token: "web", Expires: now + int64(ExpiryWarning)}, {Token: "old", Expires: now}},
 		IdleJobs: []IdleJob{{ID: "sum", Inputs: 18, For: MaxJobIdle - 1}},
 		Schedules: []*api.Schedule{{Name: "tick", By: "ann", Next: now - int64(MaxOverdue), Problem: "tick.1: task a has the unique key"},
 			{Name: "resting", By: "gone", Paused: true}}}
@@ -33,6 +34,7 @@ func TestFind(t *testing.T) {
 		"node: node n2 is 1001 log entries behind":                     func(f *Facts) { f.Status.Nodes[0].Applied++ },
 		"node: the clock of n1 is wrong: it is 5h0m0s ahead of":        func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(5*time.Hour + 1) },
 		"node: the clock of n1 is wrong: it is 1m30s behind":           func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(-90 * time.Second) },
+		"token: the calls with token web stop when it expires":         func(f *Facts) { f.Callers[0].Expires-- },
 		"disk: node n1 has 1 MiB":                                      func(f *Facts) { f.Status.Nodes[0].Room-- },
 		"disk: no new work until there is room on the disks: n1":       func(f *Facts) { f.Status.Full, f.Overview.Waiting[0].Stuck = "n1", true },
 		"limit: the limit namespace_items of shop is near: 81 of 100":  func(f *Facts) { f.Limits[0].Used++ },

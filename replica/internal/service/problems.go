@@ -35,6 +35,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.SlotHolders = slotHolders(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
+		f.Callers = callers(s, limited)
 		addToken := func(id string) {
 			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {
 				f.Expiry[id] = t.Expires + s.Shift
@@ -51,6 +52,19 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	})
 	v.Problems, v.Examined = trouble.Find(f), true
 	return nil
+}
+
+// callers returns the tokens with the role call that expire. A token with patterns sees none.
+func callers(s *scheduler.State, limited *scheduler.Token) (list []trouble.Caller) {
+	if limited != nil {
+		return nil
+	}
+	for _, t := range s.Tokens() {
+		if t.Role == scheduler.RoleCall && t.Expires != 0 {
+			list = append(list, trouble.Caller{Token: t.ID, Expires: t.Expires + s.Shift})
+		}
+	}
+	return list
 }
 
 // slotHolders returns Facts.SlotHolders at a log time. A token with patterns sees only the deployments of calls that it sees.
