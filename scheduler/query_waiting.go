@@ -1,6 +1,10 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+
+	"farm/scheduler/internal/placement"
+)
 
 // WaitsFor describes for people why a queued task waits, or that the worker of a running one is silent.
 // It returns "" for other tasks. There
@@ -27,9 +31,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case s.full != "" && t.Kind == Run:
 		return "free disk space: " + s.full
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID && n.tasks[0].IsTransaction():
-		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first"
+		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + n.describePause(t)
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
-		return "its turn in namespace " + n.Name
+		return "its turn in namespace " + n.Name + n.describePause(t)
 	case !t.placing.Joined() && s.rest.remains():
 		return "its turn, after a change of many other tasks"
 	case !t.placing.Joined():
@@ -40,4 +44,19 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
 	}
 	return reason
+}
+
+// describePause returns the end of the reason why a task waits in the line, if the next task to
+// start is another one whose queue is paused. Otherwise it returns "".
+func (n *NamespaceRecord) describePause(t *TaskRecord) string {
+	for _, next := range n.tasks[n.running:] {
+		switch {
+		case next.State == Running: // a transaction
+		case next.ID != t.ID && next.placing.Joined() && next.placing.Obstacle() == placement.Paused:
+			return ", behind task " + next.ID + " of queue " + next.Options.queue() + ", which is paused"
+		default:
+			return ""
+		}
+	}
+	return ""
 }

@@ -68,7 +68,9 @@ type Deployment struct {
 //	info, err := c.Deploy(ctx, tasks.Deployment{Pattern: "acct-*", Program: program})
 //
 // Deploy first runs the program once on a worker, where it describes its fields and methods. So Deploy waits while no
-// worker can run it. The error is ErrConflict if the program cannot read all state that the earlier versions may have
+// worker can run it. A paused queue does not delay it, unless the token is limited to some queues.
+//
+// The error is ErrConflict if the program cannot read all state that the earlier versions may have
 // stored, or cannot take a call that waits. It names each such field, and the remedy.
 func (c *Client) Deploy(ctx context.Context, d Deployment) (*DeploymentInfo, error) {
 	info, err := c.deploy(ctx, d)
@@ -154,7 +156,7 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
 	msg.Needs = kinds.WithLevel(msg.Needs, feature.Deployments.Level()) // only such workers get the calls
 	msg.Keep, msg.Priority = int64(describeKeep), describePriority
-	_, err := c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, msg), parcels)
+	err := c.submitDespitePause(ctx, msg, parcels)
 	var info *Info
 	if err == nil {
 		stopWatching := deploycheck.Watch(ctx, msg.Id)
@@ -180,6 +182,25 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 		return nil, conn.Invalid(err)
 	}
 	return description, nil
+}
+
+// submitDespitePause submits a task to the default queue. While that is paused, the task gets a new
+// queue with the name of its ID, so that an operator can deploy a fix before the calls resume. A
+// token that is limited to some queues has no way around their pause.
+func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcels []*cargo.Parcel) error {
+	q, err := c.Queue(ctx, DefaultQueue)
+	if err != nil {
+		return err
+	}
+	if q.Paused {
+		aside := proto.CloneOf(msg)
+		aside.Queue = msg.Id
+		if _, err := c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, aside), parcels); !errors.Is(err, ErrDenied) {
+			return err
+		}
+	}
+	_, err = c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, msg), parcels)
+	return err
 }
 
 // RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for the version before
