@@ -3191,6 +3191,8 @@ type Schedule struct {
 	Problem       string                 `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"`                                 // reason why the last task could not be submitted; empty if it was
 	By            string                 `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                                          // token that put the schedule, and whose rights its tasks have
 	TokenExpires  int64                  `protobuf:"varint,181,opt,name=token_expires,json=tokenExpires,proto3" json:"token_expires,omitempty"` // time at which that token expires and the schedule stops; 0: never
+	Skipped       uint64                 `protobuf:"varint,182,opt,name=skipped,proto3" json:"skipped,omitempty"`                               // number of times at which another task had the unique key; from feature level 9
+	LastSkip      string                 `protobuf:"bytes,183,opt,name=last_skip,json=lastSkip,proto3" json:"last_skip,omitempty"`              // problem at the newest of these times
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3321,6 +3323,20 @@ func (x *Schedule) GetTokenExpires() int64 {
 		return x.TokenExpires
 	}
 	return 0
+}
+
+func (x *Schedule) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *Schedule) GetLastSkip() string {
+	if x != nil {
+		return x.LastSkip
+	}
+	return ""
 }
 
 type ScheduleList struct {
@@ -18544,7 +18560,7 @@ const file_farm_proto_rawDesc = "" +
 	"\brefusals\x18\x01 \x03(\v2\x10.farm.v1.RefusalR\brefusals\"E\n" +
 	"\aRefusal\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12$\n" +
-	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\xe4\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\x9d\x03\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -18560,7 +18576,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05fired\x18\v \x01(\x04R\x05fired\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12$\n" +
-	"\rtoken_expires\x18\xb5\x01 \x01(\x03R\ftokenExpires\"?\n" +
+	"\rtoken_expires\x18\xb5\x01 \x01(\x03R\ftokenExpires\x12\x19\n" +
+	"\askipped\x18\xb6\x01 \x01(\x04R\askipped\x12\x1c\n" +
+	"\tlast_skip\x18\xb7\x01 \x01(\tR\blastSkip\"?\n" +
 	"\fScheduleList\x12/\n" +
 	"\tschedules\x18\x01 \x03(\v2\x11.farm.v1.ScheduleR\tschedules\"V\n" +
 	"\vPutSchedule\x12-\n" +

@@ -239,7 +239,7 @@ func (s *State) DeploymentOf(namespace string) *Deployment {
 // deploymentAllowed checks the needs and the files of a new version.
 func (s *State) deploymentAllowed(d *Deployment) Result {
 	options := &TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
-	if r := firstRefusal(options.allowed(), s.access.kindAllowed(options, s.Level)); r.Code != OK {
+	if r := firstRefusal(options.allowed(s.horizon()), s.access.kindAllowed(options, s.Level)); r.Code != OK {
 		return r
 	}
 	if r := s.queues.requirementsAllowed(options, s.Level); r.Code != OK {

@@ -257,6 +257,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		s.placement.SetPool(&t.placing, t.deployedPool())
 		s.updateRequest(t)
 		s.updateBars(t)
+		s.updateSide(t)
 	}
 	s.reviewPlaces()
 }

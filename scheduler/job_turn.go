@@ -32,8 +32,15 @@ func (s *State) beginTurns() {
 	}
 }
 
+// sideVersion is the record format of a share with a side, see deployment_turns.go.
+const sideVersion = 2
+
 func appendShare(b []byte, s placement.Share) []byte {
-	return wire.AppendBool(wire.AppendString(wire.AppendString(wire.AppendString(b, s.Owner), s.Queue), s.Needs), s.Counted)
+	b = wire.AppendBool(wire.AppendString(wire.AppendString(wire.AppendString(b, s.Owner), s.Queue), s.Needs), s.Counted)
+	if s.Side != 0 {
+		b = wire.AppendString(append(b, byte(s.Side)), s.Pool)
+	}
+	return b
 }
 
 func shareKey(s placement.Share) string {
@@ -42,17 +49,25 @@ func shareKey(s placement.Share) string {
 }
 
 func (r queueRecords) PutShare(s placement.ShareRecord) {
-	r.rec.Put(shareKey(s.Share), wire.AppendUint(appendShare([]byte{recordVersion}, s.Share), s.Served))
+	version := byte(recordVersion)
+	if s.Side != 0 {
+		version = sideVersion
+	}
+	r.rec.Put(shareKey(s.Share), wire.AppendUint(appendShare([]byte{version}, s.Share), s.Served))
 }
 
 func (r queueRecords) DeleteShare(s placement.Share) { r.rec.Delete(shareKey(s)) }
 
 func (l queueList) loadShare(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
-		return &VersionError{"record of a turn", v, recordVersion}
+	v := r.Byte()
+	if v != recordVersion && v != sideVersion {
+		return &VersionError{"record of a turn", v, sideVersion}
 	}
 	s := placement.Share{Owner: r.String(), Queue: r.String(), Needs: r.String(), Counted: r.Bool()}
+	if v == sideVersion {
+		s.Side, s.Pool = placement.Side(r.Byte()), r.String()
+	}
 	l.placement.LoadShare(placement.ShareRecord{Share: s, Served: r.Uint()})
 	return r.Done()
 }

@@ -302,6 +302,14 @@ const (
 	tiedMessages = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
+
+	// servedCallers is the level from which waiting callers take turns with timers and messages. See deployment_turns.go.
+	servedCallers = 9
+	// uniqueSchedules is the level from which a schedule measures the period of its unique key between its own times, and
+	// counts the times that it skips for that key. See schedule_unique.go.
+	uniqueSchedules = 9
+	// distantTimes is the level from which start times and deadlines can be a hundred years away. See task_timing.go.
+	distantTimes = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -336,6 +344,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.endEarlyCancellations()
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
+	}
+	if before < servedCallers && s.Level >= servedCallers {
+		s.beginSides()
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

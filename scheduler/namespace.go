@@ -60,7 +60,8 @@ type NamespaceRecord struct {
 
 	tasks   []*TaskRecord // the line, see task_line.go
 	running int           // tasks that run on the holder, which excludes transactions
-	delayed int           // tasks that wait for their time or for other tasks; they are not in tasks
+	delayed int32         // tasks that wait for their time or for other tasks; they are not in tasks
+	awaited int32         // calls in the line for which a client waits, see deployment_turns.go
 
 	countedOn    *holderKey // its key in namespaceStore.largeOn, or nil
 	countedTasks int32      // length of the line in namespaceStore.usage

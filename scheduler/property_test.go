@@ -244,7 +244,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.due()) })+s.awaitingIn(name) {
+		if int(n.delayed) != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.due()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)

@@ -50,6 +50,8 @@ type Schedule struct {
 	LastTask string // newest submitted task, including those of RunNow
 	Fired    uint64 // number of submitted tasks
 	Problem  string // reason why the newest task could not be submitted, or empty
+	Skipped  uint64 // number of times at which another task had the unique key
+	LastSkip string // Problem at the newest of these times
 
 	heapIndex heap.Position // position in scheduleList.due; a paused schedule has none
 }
@@ -182,8 +184,15 @@ func readTemplate(r *wire.Reader) (*Submit, error) {
 
 // ---- records ----
 
+// skippedVersion is the record format of a schedule that has counted skipped times.
+const skippedVersion = 2
+
 func (x *Schedule) record() []byte {
-	b := wire.AppendString(append(appendOwner(nil, x.By), recordVersion), x.Name)
+	version := byte(recordVersion)
+	if x.Skipped > 0 {
+		version = skippedVersion
+	}
+	b := wire.AppendString(append(appendOwner(nil, x.By), version), x.Name)
 	b = wire.AppendString(b, x.Spec)
 	b = wire.AppendString(b, x.Zone)
 	b = append(b, byte(x.CatchUp))
@@ -195,7 +204,11 @@ func (x *Schedule) record() []byte {
 	b = wire.AppendInt(b, x.Last)
 	b = wire.AppendString(b, x.LastTask)
 	b = wire.AppendUint(b, x.Fired)
-	return wire.AppendString(b, x.Problem)
+	b = wire.AppendString(b, x.Problem)
+	if version == skippedVersion {
+		b = wire.AppendString(wire.AppendUint(b, x.Skipped), x.LastSkip)
+	}
+	return b
 }
 
 // scheduleList contains the schedules. It writes each change to the record s/<name>.
@@ -208,8 +221,8 @@ type scheduleList struct {
 func (l *scheduleList) load(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
-	if v != recordVersion {
-		return &VersionError{"schedule record", v, recordVersion}
+	if v != recordVersion && v != skippedVersion {
+		return &VersionError{"schedule record", v, skippedVersion}
 	}
 	x := &Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte())}
 	var err error
@@ -218,6 +231,9 @@ func (l *scheduleList) load(b []byte) error {
 	}
 	x.Paused, x.Revision, x.Created, x.Next, x.Last = r.Bool(), r.Uint(), r.Int(), r.Int(), r.Int()
 	x.LastTask, x.Fired, x.Problem = r.String(), r.Uint(), r.String()
+	if v == skippedVersion {
+		x.Skipped, x.LastSkip = r.Uint(), r.String()
+	}
 	if err := r.Done(); err != nil {
 		return err
 	}
@@ -431,9 +447,10 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 func (s *State) fireAt(x *Schedule, at int64) Result {
 	t := *x.Task
 	t.ID = TickID(x.Name, at)
-	switch r := s.submitScheduled(x, &t); {
+	switch r := s.submitForTime(x, &t, at); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
+		x.noteSkip(s.Level)
 	case r.Code == Duplicate && s.Task(t.ID).By != x.By:
 		x.Problem = fmt.Sprintf("%s: a task of another token has this ID", t.ID)
 	case r.Code == OK, r.Code == Duplicate: // Duplicate: a removed schedule of this name submitted the task

@@ -52,7 +52,7 @@ const (
 	MaxFinished       = 1_000_000 // finished tasks and jobs of one class, see retention_outcome.go
 	MaxFinishedBytes  = 4 << 30   // bytes of their records and large results
 	Retention         = 7 * 24 * 3600 * second
-	maxDelay          = 366 * 24 * 3600 * second // longest delay of a submitted or snoozed task
+	maxDelay          = 366 * 24 * 3600 * second // longest wait of a snoozed or blocked task
 	second            = int64(1e9)
 )
 
@@ -93,6 +93,7 @@ type State struct {
 	otherTimers  otherTimers
 	messages     messageList
 	placement    *placement.Placement
+	pulled       map[*NamespaceRecord]*TaskRecord // see deployment_turns.go
 
 	secondAttempts int // tasks with two attempts, see task_second.go
 
@@ -282,6 +283,7 @@ func emptyState(rec Records) *State {
 		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}, streaks: map[*Worker][]*streak{}},
 		queues:       queueList{p},
 		placement:    p,
+		pulled:       map[*NamespaceRecord]*TaskRecord{},
 		tasks:        map[string]*TaskRecord{},
 		jobs:         map[string]*Job{},
 		unfolded:     map[string]bool{},
@@ -397,6 +399,8 @@ func (s *State) loadCandidates(live []*TaskRecord) {
 			s.enqueueIfFirst(t)
 		case t.State == Queued && s.Head(t.Home()) == t:
 			s.enqueueNamespace(s.namespaces.get(t.Namespace))
+		case s.Head(t.Home()) == t:
+			s.updatePulled(s.namespaces.get(t.Namespace))
 		}
 	}
 }

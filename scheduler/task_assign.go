@@ -6,6 +6,7 @@ import "farm/scheduler/internal/placement"
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	s.namespaces.countLine(n) // each change of a line ends here, unless a transaction joins it
+	s.updatePulled(n)
 	if n.gone || n.running == len(n.tasks) {
 		return
 	}
@@ -38,6 +39,9 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	d := s.limitsOf(t)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
 	d.Pool = t.deployedPool()
+	if side := t.ownSide(s.Level); side != 0 {
+		d.Share = t.shareIn(side)
+	}
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
 }
@@ -168,7 +172,8 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 }
 
 // assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
-// in advance, and at a task that has limits, needs no worker, or needs another one.
+// in advance, and at a task that has limits, needs no worker, or needs another one. It also
+// stops if another side has the next turn, see deployment_turns.go.
 func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.workers.get(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.aheadFor(n.tasks[0]) && n.tasks[n.running].Kind == Run {
@@ -177,6 +182,9 @@ func (s *State) assignMore(n *NamespaceRecord) {
 			return
 		}
 		if n.running > 0 && !s.mayGetInAdvance(w, t) {
+			return
+		}
+		if n.running > 0 && w.place.OwesSlot(&n.tasks[0].placing, t.Priority) {
 			return
 		}
 		n.running++

@@ -281,7 +281,7 @@ func (s *State) stopWaiting(t *TaskRecord) {
 func (s *State) countAwaiting(t *TaskRecord, by int) {
 	t.placing.CountDeferred(by)
 	if n := s.namespaces.get(t.Home()); n != nil {
-		n.delayed += by
+		n.delayed += int32(by)
 	}
 }
 

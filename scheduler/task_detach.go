@@ -16,5 +16,6 @@ func (s *State) detach(c *Detach) Result {
 	}
 	t.Options.caller |= callerDetached
 	s.touch(t)
+	s.updateSide(t)
 	return Result{Code: OK, Order: t.Order}
 }

@@ -34,10 +34,17 @@ func (n *NamespaceRecord) position(t *TaskRecord) int {
 	return at
 }
 
+// has reports whether a task stands in the line.
+func (n *NamespaceRecord) has(t *TaskRecord) bool {
+	at := n.position(t)
+	return at < len(n.tasks) && n.tasks[at] == t
+}
+
 // insert adds a task to the line, and returns its index.
 func (n *NamespaceRecord) insert(t *TaskRecord) int {
 	at := n.position(t)
 	n.tasks = slices.Insert(n.tasks, at, t)
+	n.countAwaited(t, 1)
 	return at
 }
 
@@ -47,6 +54,7 @@ func (n *NamespaceRecord) remove(t *TaskRecord) {
 		copy(n.tasks[1:], n.tasks[:i]) // most tasks leave near the front
 		n.tasks[0] = nil
 		n.tasks = n.tasks[1:]
+		n.countAwaited(t, -1)
 	}
 }
 
@@ -67,6 +75,7 @@ func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
 	}
 	s.endClaimsBehind(n, n.insert(t))
 	s.namespaces.countLine(n)
+	s.updatePulled(n)
 }
 
 // placeNames returns the namespaces in whose lines a transaction stands.

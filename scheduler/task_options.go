@@ -372,7 +372,7 @@ func readOptions(r *wire.Reader) (*TaskOptions, error) {
 }
 
 // allowed checks the options of a client without the state.
-func (o *TaskOptions) allowed() Result {
+func (o *TaskOptions) allowed(horizon int64) Result {
 	if o == nil {
 		return Result{Code: OK}
 	}
@@ -390,7 +390,7 @@ func (o *TaskOptions) allowed() Result {
 			return r
 		}
 	}
-	if r := o.Timing.allowed(); r.Code != OK {
+	if r := o.Timing.allowed(horizon); r.Code != OK {
 		return r
 	}
 	return propertiesAllowed("the task needs", o.Needs, MaxNeeds)
@@ -399,7 +399,7 @@ func (o *TaskOptions) allowed() Result {
 // optionsAllowed checks the options of a submission, also against the state.
 func (s *State) optionsAllowed(c *Submit) Result {
 	o := c.Options
-	if r := firstRefusal(o.allowed(), s.access.kindAllowed(o, s.Level)); r.Code != OK || o == nil {
+	if r := firstRefusal(o.allowed(s.horizon()), s.access.kindAllowed(o, s.Level)); r.Code != OK || o == nil {
 		return r
 	}
 	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {

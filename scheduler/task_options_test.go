@@ -47,7 +47,7 @@ func TestOptionsInCommandAndRecord(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, bad := range [][]string{{""}, {"b", "a"}, {"a", "a"}, {string(make([]byte, MaxNeedsBytes+1))}, make([]string, MaxNeeds+1)} {
-		if r := (&TaskOptions{Needs: bad}).allowed(); r.Code == OK {
+		if r := (&TaskOptions{Needs: bad}).allowed(MaxAhead); r.Code == OK {
 			t.Errorf("%q is allowed", bad)
 		}
 	}

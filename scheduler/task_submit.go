@@ -49,7 +49,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
 	case !validID(c.ID, s.Level) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
-	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > maxDelay || c.Retries > MaxRetries:
+	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > s.horizon() || c.Retries > MaxRetries:
 		return refuse(Invalid, "a field of the task is out of range")
 	case c.Kind != Run && c.Kind != Commit && c.Namespace == "":
 		return refuse(Invalid, "this kind of task needs a namespace")

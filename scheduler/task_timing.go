@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"math"
 	"slices"
 
 	"farm/internal/wire"
@@ -53,11 +54,22 @@ const (
 
 // Limits of times.
 const (
-	MaxAhead   = 366 * 24 * 3600 * second // from now to a time that a client gives
+	MaxAhead   = 366 * 24 * 3600 * second // of an expected duration, and the horizon below the level distantTimes
+	maxHorizon = 100 * MaxAhead           // from now to a start time or deadline
 	MaxBackoff = 24 * 3600 * second
 	MinKeep    = second
 	MaxKeep    = 90 * 24 * 3600 * second
 )
+
+// horizon returns the longest time from now to a start time or deadline. Times end in the year
+// 2262, so the horizon stays a year before that, and no sum overflows into the past.
+func (s *State) horizon() int64 {
+	if s.Level < distantTimes {
+		return MaxAhead
+	}
+	left := math.MaxInt64 - MaxAhead - max(s.Clock, s.Today())
+	return min(max(left, 0), maxHorizon)
+}
 
 // retriedBy reports whether a request is the last one that has retried the task.
 func (o *Timing) retriedBy(request string) bool { return o.request != nil && *o.request == request }
@@ -139,12 +151,12 @@ func (o *Timing) clone() Timing {
 }
 
 // allowed checks the options of a client without the state.
-func (o *Timing) allowed() Result {
+func (o *Timing) allowed(horizon int64) Result {
 	switch {
 	case o.Backoff < 0 || o.BackoffMax < o.Backoff || o.BackoffMax > MaxBackoff:
 		return refuse(Invalid, "the backoff of a task is out of range: at most %d hours, the longest wait no shorter than the first", MaxBackoff/second/3600)
-	case o.Deadline < 0 || o.Within < 0 || o.Within > MaxAhead:
-		return refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", MaxAhead/second/24/3600)
+	case o.Deadline < 0 || o.Within < 0 || o.Within > horizon:
+		return refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", horizon/second/24/3600)
 	case o.At < 0:
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
@@ -161,11 +173,12 @@ func (s *State) timesAllowed(c *Submit, b *batch) Result {
 		return Result{Code: OK}
 	}
 	o := &c.Options.Timing
-	switch most := s.Today() + MaxAhead; {
+	horizon := s.horizon()
+	switch most := s.Today() + horizon; {
 	case o.Deadline > most:
-		return refuse(Invalid, "the deadline of the task is more than %d days ahead", MaxAhead/second/24/3600)
+		return refuse(Invalid, "the deadline of the task is more than %d days ahead", horizon/second/24/3600)
 	case o.At > most:
-		return refuse(Invalid, "the time at which the task is to start is more than %d days ahead", MaxAhead/second/24/3600)
+		return refuse(Invalid, "the time at which the task is to start is more than %d days ahead", horizon/second/24/3600)
 	}
 	return s.afterAllowed(c.ID, o, b)
 }

@@ -69,10 +69,14 @@ type holder struct {
 	while While
 	until int64  // end of a period, which an ancestor can have passed on with the key; 0: none
 	scope *Scope // of the task, which can be gone before the period ends; only with scopedVersion
+
+	scheduled scheduledPeriod // see schedule_unique.go
 }
 
-// scopedVersion is the format of a holder with a scope.
-const scopedVersion = 2
+const (
+	scopedVersion    = 2 // format of a holder with a scope
+	scheduledVersion = 3 // precedes the format, and is followed by a scheduledPeriod
+)
 
 func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 	rec := k.rec.Get("U/" + key)
@@ -81,10 +85,14 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 	}
 	r := wire.NewReader(rec)
 	v := r.Byte()
-	if v != recordVersion && v != scopedVersion {
-		panic("scheduler: unique key: " + (&VersionError{"unique key record", v, scopedVersion}).Error())
+	if v == scheduledVersion {
+		h.scheduled = scheduledPeriod{schedule: r.String(), until: r.Int()}
+		v = r.Byte()
 	}
-	h = holder{task: r.String(), while: While(r.Byte()), until: r.Int()}
+	if v != recordVersion && v != scopedVersion {
+		panic("scheduler: unique key: " + (&VersionError{"unique key record", v, scheduledVersion}).Error())
+	}
+	h.task, h.while, h.until = r.String(), While(r.Byte()), r.Int()
 	if v == scopedVersion {
 		h.scope = &Scope{r.String(), r.String(), r.String(), readStrings(r), readStrings(r)}
 	}
@@ -104,11 +112,12 @@ func (k *uniqueKeys) hold(t *TaskRecord, now int64, level uint64) {
 	if old, there := k.holder(u.Key); there {
 		k.remove(u.Key, &old)
 		if old.until > now {
-			h.until = old.until
+			h.until, h.scheduled = old.until, old.scheduled
 		}
 	}
 	if u.While == WhilePeriod {
 		h.until = max(h.until, now+u.Period)
+		h.scheduled = scheduledPeriod{} // the task begins a period of its own
 		if level >= scopedUniqueKeys {
 			h.scope = new(t.Scope())
 		}
@@ -129,6 +138,10 @@ func (k *uniqueKeys) put(key string, h *holder) {
 	if h.scope != nil {
 		b[0] = scopedVersion
 		b = h.scope.AppendKey(b)
+	}
+	if p := h.scheduled; p.schedule != "" {
+		prefix := wire.AppendInt(wire.AppendString([]byte{scheduledVersion}, p.schedule), p.until)
+		b = append(prefix, b...)
 	}
 	k.rec.Put("U/"+key, b)
 	k.add(1)
@@ -158,7 +171,7 @@ func (k *uniqueKeys) release(t *TaskRecord, begun bool) {
 	}
 	k.remove(u.Key, &h)
 	if h.until != 0 { // the period of an ancestor may last longer
-		k.put(u.Key, &holder{task: t.ID, while: WhilePeriod, until: h.until, scope: new(t.Scope())})
+		k.put(u.Key, &holder{task: t.ID, while: WhilePeriod, until: h.until, scope: new(t.Scope()), scheduled: h.scheduled})
 	}
 }
 

@@ -65,6 +65,10 @@ type ScheduleInfo struct {
 	// SharedBytes is the size of the shared files of a program or command. Task does not list them, but it
 	// keeps them if it is submitted again without Shared and Files.
 	SharedBytes int64
+	// Skipped is the number of times at which another task had the unique key, and LastSkip is the
+	// Problem at the newest of them. Farms count these times from feature level 9 on.
+	Skipped  int
+	LastSkip string
 }
 
 // Schedule creates a schedule, or changes it if Replace is set. Creating the same schedule again
@@ -167,7 +171,7 @@ func (c *Client) schedule(ctx context.Context, name string, msg *api.Call) (*Sch
 func newSchedule(s *api.Schedule) *ScheduleInfo {
 	i := &ScheduleInfo{Name: s.GetName(), Spec: s.GetSpec(), Zone: s.GetZone(), CatchUp: CatchUp(s.GetCatchUp()), Paused: s.GetPaused(),
 		Created: unixTime(s.GetCreated()), Last: unixTime(s.GetLast()), LastTask: s.GetLastTask(), Submitted: int(s.GetFired()), Problem: s.GetProblem(), By: s.GetBy(),
-		TokenExpires: unixTime(s.GetTokenExpires())}
+		TokenExpires: unixTime(s.GetTokenExpires()), Skipped: int(s.GetSkipped()), LastSkip: s.GetLastSkip()}
 	if !i.Paused {
 		i.Next = unixTime(s.GetNext())
 	}

@@ -52,11 +52,14 @@ type Option struct {
 	NoSchedule  bool   // a schedule refuses the option
 }
 
-const ahead = int64(MaxAhead)
+const (
+	ahead   = int64(MaxAhead)
+	horizon = int64(MaxHorizon)
+)
 
 // Table lists the options of a task, in the order in which the command line shows them.
 var Table = []Option{
-	{Name: "Delay", Noun: "delay", About: "time from the submission to the start; only for a schedule", Most: ahead, NoMap: true,
+	{Name: "Delay", Noun: "delay", About: "time from the submission to the start; only for a schedule", Most: horizon, NoMap: true,
 		Flag: "delay", Help: "start the task `TIME` after its submission, for example 1h30m"},
 	{Name: "At", Noun: "start", NoMap: true, NoSchedule: true, Flag: "at"},
 	{Name: "Timeout", Noun: "timeout", About: "time limit of an attempt, such as 1m0s; none: the default", Most: ahead,
@@ -92,7 +95,7 @@ var Table = []Option{
 		NoMap: true, NoSchedule: true},
 	{Name: "Deadline", Noun: "deadline", About: "time at which the task fails if it has not finished; for a schedule the same as within",
 		NoMap: true, NoSchedule: true, Flag: "deadline"},
-	{Name: "Within", Noun: "deadline", About: "time limit from the submission, such as 1h0m0s", Most: ahead, NoMap: true, Flag: "deadline"},
+	{Name: "Within", Noun: "deadline", About: "time limit from the submission, such as 1h0m0s", Most: horizon, NoMap: true, Flag: "deadline"},
 	{Name: "Keep", Noun: "keep", About: "retention after the end of the task, such as 48h0m0s; none: the default", Most: int64(MaxKeep),
 		Flag: "keep", Help: "keep finished tasks and their results for `TIME`, from 1s to 2160h (default: 168h)"},
 }

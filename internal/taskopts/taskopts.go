@@ -41,7 +41,8 @@ const (
 // Limits of options. The farm enforces them too.
 const (
 	MaxRetries = 1000
-	MaxAhead   = 366 * 24 * time.Hour // latest time, counted from now
+	MaxAhead   = 366 * 24 * time.Hour // timeout and expected duration
+	MaxHorizon = 100 * MaxAhead       // from now to a start time or deadline
 	MaxBackoff = 24 * time.Hour       // wait before a retry
 	MaxKeep    = 90 * 24 * time.Hour  // retention of a finished task
 )
@@ -116,7 +117,7 @@ func checkDate(option string, t time.Time) error {
 	if t.IsZero() || !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64)) {
 		return nil
 	}
-	return optionError(option, "%s is out of range: use a time after 1970 and at most %d days ahead", t.Format(time.RFC3339), MaxAhead/(24*time.Hour))
+	return optionError(option, "%s is out of range: use a time after 1970 and at most %d days ahead", t.Format(time.RFC3339), MaxHorizon/(24*time.Hour))
 }
 
 func (u *UniqueKey) check() error {

@@ -217,7 +217,8 @@ func schedule(x *scheduler.Schedule) *api.Schedule {
 		v.Work = nil
 	}
 	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: v, Paused: x.Paused, Created: x.Created,
-		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By}
+		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By,
+		Skipped: x.Skipped, LastSkip: x.LastSkip}
 }
 
 // ownedSchedule is schedule with the expiry of the token. The end of that token is a problem at once, and not only at the next time.

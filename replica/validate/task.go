@@ -34,7 +34,7 @@ func task(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		optionalName("namespace name", c.Namespace),
-		duration("delay", c.Delay, 0, scheduler.MaxAhead),
+		fromNow("delay", c.Delay, farm),
 		count("number of retries", c.Retries, 0, scheduler.MaxRetries),
 		body("task", c.Body),
 		reference("job", c.Job),
@@ -173,10 +173,33 @@ func times(t *scheduler.Timing, farm Farm) *Refusal {
 	return cmp.Or(
 		duration("backoff", t.Backoff, 0, scheduler.MaxBackoff),
 		duration("longest backoff", t.BackoffMax, t.Backoff, scheduler.MaxBackoff),
-		duration("deadline", t.Within, 0, scheduler.MaxAhead),
+		fromNow("deadline", t.Within, farm),
 		duration("retention", cmp.Or(t.Keep, scheduler.MinKeep), scheduler.MinKeep, scheduler.MaxKeep),
 		date("deadline", t.Deadline, farm),
 		date("start time", t.At, farm))
+}
+
+// horizon returns the longest time from now to a start time or deadline, and the end of the
+// refusal of a longer one.
+func horizon(level uint64) (most time.Duration, remark string) {
+	if feature.DistantTimes.In(level) {
+		return taskopts.MaxHorizon, ""
+	}
+	return taskopts.MaxAhead, "; " + feature.DistantTimes.Refusal().Error()
+}
+
+// fromNow checks the nanoseconds until a start time or deadline.
+func fromNow(noun string, d int64, farm Farm) *Refusal {
+	if 0 <= d && d <= scheduler.MaxAhead { // valid at each level
+		return nil
+	}
+	level, _ := farm()
+	most, remark := horizon(level)
+	r := duration(noun, d, 0, int64(most))
+	if r != nil {
+		r.Message += remark
+	}
+	return r
 }
 
 // date checks a calendar time. 0 means none.
@@ -184,9 +207,10 @@ func date(noun string, at int64, farm Farm) *Refusal {
 	if at == 0 {
 		return nil
 	}
-	if _, now := farm(); at < 0 || at > now+scheduler.MaxAhead {
-		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead",
-			noun, time.Unix(0, at).UTC().Format(time.RFC3339), scheduler.MaxAhead/int64(24*time.Hour))
+	level, now := farm()
+	if most, remark := horizon(level); at < 0 || at-now > int64(most) {
+		return invalid("the %s %s is out of range: use a time after 1970 and at most %d days ahead%s",
+			noun, time.Unix(0, at).UTC().Format(time.RFC3339), most/(24*time.Hour), remark)
 	}
 	return nil
 }

@@ -571,6 +571,8 @@ type ScheduleJSON struct {
 	Problem   string        `json:"problem,omitempty" about:"reason why it could not submit the newest task"`
 	By        string        `json:"by,omitempty" about:"token whose rights its tasks have"`
 	Expires   string        `json:"token_expires,omitempty" about:"time at which that token expires, which stops the schedule"`
+	Skipped   int           `json:"skipped,omitempty" about:"number of times that it has skipped because another task had the unique key"`
+	LastSkip  string        `json:"last_skip,omitempty" about:"newest skipped task, and the task that had the key"`
 	TemplateJSON
 }
 
@@ -599,7 +601,7 @@ func Schedule(i *tasks.ScheduleInfo) any {
 		return nil
 	}
 	return ScheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, Time(i.Created), Time(i.Next), Time(i.Last), i.LastTask, i.Submitted, i.Problem, i.By, Time(i.TokenExpires),
-		jsonTemplate(i)}
+		i.Skipped, i.LastSkip, jsonTemplate(i)}
 }
 
 // VerifyJSON is the result of "farm verify".

@@ -72,6 +72,8 @@ const (
 	StepUndo     // a restore can state the version that it replaces
 	Following    // a submission can name the task that it follows
 
+	DistantTimes // start times and deadlines can be a hundred years away
+
 	count
 )
 
@@ -144,6 +146,8 @@ var table = [count]struct {
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
 	Following:    {level: 8},
+
+	DistantTimes: {9, "a later time needs", ""},
 }
 
 // Level returns the first feature level that has the feature.

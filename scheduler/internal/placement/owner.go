@@ -10,12 +10,16 @@ package placement
 //
 // Turns have no heaps. With several owners, each decision examines their subqueues.
 
-// Share names the tasks of an owner that compete for the same workers and limits. The zero value takes no turns.
+// Share names the tasks of an owner or a side that compete for the same workers and limits. The
+// zero value takes no turns.
 type Share struct {
 	Owner   string
 	Queue   string
 	Needs   string // the same for equal needs
 	Counted bool   // the tasks ask for counted resources
+
+	Side Side   // instead of Owner, see side.go
+	Pool string // name of the slots of a side's tasks
 }
 
 // ShareRecord is the durable part of a share. A share has none while Served is 0.
@@ -39,7 +43,7 @@ type owner struct{ subqueues []*subqueue }
 
 // openShare returns a share, and creates it if necessary. It returns nil for the zero value.
 func (p *Placement) openShare(name Share) *share {
-	if name.Owner == "" {
+	if name.Owner == "" && name.Side == 0 {
 		return nil
 	}
 	s := p.shares[name]
@@ -50,13 +54,21 @@ func (p *Placement) openShare(name Share) *share {
 	return s
 }
 
+// openOwner returns the owner or the side of a share, and creates it if necessary.
+func (p *Placement) openOwner(name Share) *owner {
+	if name.Side != 0 {
+		return &p.sides[name.Side].owner
+	}
+	if p.owners[name.Owner] == nil {
+		p.owners[name.Owner] = &owner{}
+	}
+	return p.owners[name.Owner]
+}
+
 // joinShare adds a new subqueue to its share.
 func (p *Placement) joinShare(sub *subqueue) {
 	s := sub.share
-	if p.owners[s.Owner] == nil {
-		p.owners[s.Owner] = &owner{}
-	}
-	s.owner = p.owners[s.Owner]
+	s.owner = p.openOwner(s.Share)
 	s.owner.subqueues = append(s.owner.subqueues, sub)
 	s.subqueues++
 }
@@ -78,21 +90,29 @@ func (p *Placement) leaveShare(sub *subqueue) {
 	}
 }
 
-// SetShare gives a share to a task that has joined without one. It stays a candidate or booked if it was.
+// SetShare replaces the share of a task that has joined. It stays a candidate or booked if it was.
 func (p *Placement) SetShare(t *Task, name Share, booked bool) {
 	at := t.bucket.subqueue.key()
-	at.share = p.openShare(name)
-	if at.share == nil {
+	from, to := at.share, p.openShare(name)
+	if from == to {
 		return
 	}
-	if booked {
-		at.share.running++
+	if booked && from != nil {
+		from.running--
 	}
+	if booked && to != nil {
+		to.running++
+	}
+	at.share = to
 	p.move(t, p.openBucket(at, t.bucket.key))
 }
 
 // TakesTurns reports whether a task that has joined has an owner, and another owner has live tasks too.
+// For a task with a side, it reports whether another side has candidates.
 func (p *Placement) TakesTurns(t *Task) bool {
+	if t.Side() != 0 {
+		return p.hasRival(t)
+	}
 	return len(p.owners) > 1 && t.bucket.subqueue.share != nil
 }
 
@@ -117,7 +137,7 @@ func (p *Placement) releaseShare(t *Task, served uint64) {
 func (p *Placement) nextOfOwners(priority int32, fair bool) *Task {
 	var best *Task
 	for _, o := range p.owners { // only maxima
-		if t := p.nextOf(o, priority, fair); t != nil && (best == nil || t.turnBefore(best)) {
+		if t := p.nextOf(o, priority, fair, p.isOpen); t != nil && (best == nil || t.turnBefore(best)) {
 			best = t
 		}
 	}
@@ -137,12 +157,13 @@ func (t *Task) turnBefore(o *Task) bool {
 }
 
 // nextOf returns the candidate with a priority that would be next if an owner were alone, or nil.
-func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
+// It considers only the subqueues that isOpen accepts.
+func (p *Placement) nextOf(o *owner, priority int32, fair bool, isOpen func(*subqueue) bool) *Task {
 	var first *subqueue
 	for _, sub := range o.subqueues {
 		hasPriority := sub.heapIndex.InHeap() && sub.best().Task.priority == priority
 		isEarliest := hasPriority && (first == nil || sub.Before(first))
-		if isEarliest && p.isOpen(sub) {
+		if isEarliest && isOpen(sub) {
 			first = sub
 		}
 	}
@@ -154,7 +175,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
 	}
 	var turn *bucket
 	for _, sub := range o.subqueues {
-		if len(sub.turns) == 0 || !p.isOpen(sub) {
+		if len(sub.turns) == 0 || !isOpen(sub) {
 			continue
 		}
 		b := sub.next()

@@ -31,6 +31,7 @@ type Placement struct {
 	jobs   map[JobLimit]*job
 	shares map[Share]*share
 	owners map[string]*owner // those with live tasks, see owner.go
+	sides  [sides]side       // see side.go
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
@@ -102,13 +103,16 @@ func (p *Placement) NextDeadline() (at int64) {
 // nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
 func (p *Placement) Next(fair bool) *Task {
 	t := p.nextInOrder(fair)
-	if t != nil && p.TakesTurns(t) && p.isOpen(t.bucket.subqueue) {
-		return p.nextOfOwners(t.priority, fair)
+	switch {
+	case t == nil, !p.TakesTurns(t), !p.isOpen(t.bucket.subqueue):
+		return t
+	case t.Side() != 0:
+		return p.nextOfSides(t, fair)
 	}
-	return t
+	return p.nextOfOwners(t.priority, fair)
 }
 
-// nextInOrder is Next without the turns of owners.
+// nextInOrder is Next without the turns of owners and sides.
 func (p *Placement) nextInOrder(fair bool) *Task {
 	if len(p.asking) > 0 || len(p.reservations) > 0 {
 		return p.nextOfAll(fair)

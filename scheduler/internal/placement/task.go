@@ -137,8 +137,9 @@ func (p *Placement) Dequeue(t *Task) {
 	p.countWaiting(b, -1)
 }
 
-// countWaiting adds by to the number of candidates that wait for the limiters of a bucket.
+// countWaiting adds by to the number of candidates that wait for the limiters of a bucket, and to its side.
 func (p *Placement) countWaiting(b *bucket, by int) {
+	p.sides[b.subqueue.side()].candidates += by
 	p.countWaitingFor(&b.subqueue.queue.limiter, by)
 	if b.key != nil {
 		p.countWaitingFor(&b.key.limiter, by)

@@ -104,7 +104,7 @@ func testRunAt(t *testing.T, s *suite) {
 	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at, Delay: 1}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("both: %v", err)
 	}
-	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at.AddDate(2, 0, 0)}); !errors.Is(err, tasks.ErrInvalid) {
+	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at.AddDate(101, 0, 0)}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("in two years: %v", err)
 	}
 }

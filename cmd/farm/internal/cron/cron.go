@@ -272,6 +272,10 @@ func (a *actions) showSchedule(i *tasks.ScheduleInfo) {
 	if i.Submitted > 0 {
 		line("submitted", fmt.Sprint(i.Submitted))
 	}
+	if i.Skipped > 0 {
+		line("skipped", fmt.Sprint(i.Skipped))
+	}
+	line("last skip", i.LastSkip)
 	line("by", i.By)
 	line("expires", view.Time(i.TokenExpires))
 	line("problem", i.Problem)
