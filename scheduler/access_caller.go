@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 
 	"farm/internal/work/kinds"
 )
@@ -64,7 +65,7 @@ func (t *Token) couldOwn(x *TaskRecord) Result {
 	switch {
 	case t.Role != RoleCall:
 		return Result{Code: OK}
-	case !x.isDeployedRequest():
+	case !x.isClientCall():
 		return t.onlyCalls()
 	}
 	return t.coversMethod(x.ReadBody())
@@ -74,4 +75,23 @@ func (t *Token) couldOwn(x *TaskRecord) Result {
 func (t *Token) inheritsCall(x Scope) bool {
 	isCall := x.Namespace != "" && slices.Contains(x.Needs, programNeed)
 	return isCall && t.inherits(x.By) && t.coversNames(x).Code == OK
+}
+
+// isScheduledID reports whether an ID has the form of a result of TickID or RunID.
+func isScheduledID(id string) bool {
+	const form = ".20261127T023000Z"
+	if len(id) > len(form) {
+		end := id[len(id)-len(form):]
+		if strings.Map(withoutDigit, end) == ".TZ" && end[0] == '.' {
+			return true
+		}
+	}
+	return strings.Contains(id, runMark)
+}
+
+func withoutDigit(r rune) rune {
+	if r >= '0' && r <= '9' {
+		return -1
+	}
+	return r
 }

@@ -135,7 +135,7 @@ func rightFor(c Command) Right {
 	switch c.(type) {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *PurgeTask, *OpenJob, *SealJob, *CancelJob, *RemoveJob, *LimitJob, *AttendJob, *LimitFailures, *RaiseRetries, *SpeculateJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
-	case *KeepReceipt, *Deploy, *RemoveDeployment:
+	case *Hear, *KeepReceipt, *Deploy, *RemoveDeployment:
 		return MayRun
 	case *Detach:
 		return MayRun | MayCall
@@ -157,6 +157,8 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *Submit:
 		return s.coversSubmit(t, c)
 	case *Detach:
+		return t.CoversTask(s.Task(c.ID))
+	case *Hear:
 		return t.CoversTask(s.Task(c.ID))
 	case *Cancel:
 		return t.CoversTask(s.Task(c.ID))

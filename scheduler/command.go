@@ -106,7 +106,9 @@ const (
 	cmdDetach           = 176
 	cmdDeployService    = 179 // Deploy with the fields of the level services
 	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
-	cmdNewest           = cmdFollowing
+	cmdAwaited          = 192 // nothing, then a Submit with Awaited
+	cmdHear             = 193
+	cmdNewest           = cmdHear
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -125,8 +127,11 @@ type Submit struct {
 	Inputs uint64
 	// Follows is the ID of a task that must exist before this one, see task_following.go. It needs feature level 8, unless it is empty.
 	Follows string
+	// Awaited means that the client waits for the outcome. It needs feature level 9.
+	Awaited bool
 
-	tie *tie // not encoded, see tiedSubmits
+	tie       *tie // not encoded, see tiedSubmits
+	scheduled bool // not encoded: a schedule submits the task
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has
@@ -347,6 +352,9 @@ func (c *FoundCluster) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Submit) AppendTo(b []byte) []byte {
+	if c.Awaited {
+		b = append(b, cmdAwaited)
+	}
 	if c.Follows != "" {
 		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
 	}
@@ -653,6 +661,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
+	case cmdAwaited:
+		return decodeAwaited(r)
 	case cmdFollowing:
 		return decodeFollowing(r)
 	case cmdParts:
@@ -697,6 +707,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 // types.
 func readPlain(t byte, r *wire.Reader) Command {
 	switch t {
+	case cmdHear:
+		return &Hear{ID: r.String(), Order: r.Uint()}
 	case cmdDetach:
 		return &Detach{ID: r.String()}
 	case cmdCancel:

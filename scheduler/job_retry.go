@@ -80,7 +80,7 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
-	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
+	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing || t == cmdAwaited {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)
@@ -382,7 +382,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 // copyTask returns a new task with the job and the options of t.
 func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: body,
-		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth}
+		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, facts: s.factsInJob(t)}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
 		n.Options.request, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task

@@ -302,6 +302,10 @@ const (
 	tiedMessages = 8
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
+
+	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
+	// its failure. See task_source.go.
+	recordedSources = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -88,7 +88,7 @@ func (s *State) joinsBacklog(t *TaskRecord, continuesTimer bool) bool {
 		return true
 	}
 	b := s.memory.backlogs.of(t)
-	if t.isTimer() && !continuesTimer { // a new series will reach all depths, and nothing stops it then
+	if t.startsLate() && !continuesTimer { // a new series will reach all depths, and nothing stops it then
 		b.bytes = s.memory.backlogs.atAllDepths(t.backlogKey(true))
 	}
 	if b.bytes < share {
@@ -148,7 +148,7 @@ func (s *State) reportAddsToBacklog(t *TaskRecord, children []*Submit, namespace
 // message, or a start time that has passed.
 func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
 	for range deepestBacklog + 1 {
-		if t == nil || t.isTimer() {
+		if t == nil || t.startsLate() {
 			return t
 		}
 		t = s.Task(t.Parent)
@@ -159,7 +159,7 @@ func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
 // continuesTimer reports whether a subtask is the next step of lastTimer, which can be nil. Only a direct successor of the
 // same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
 func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {
-	if lastTimer == nil || !child.isTimer() {
+	if lastTimer == nil || !child.startsLate() {
 		return false
 	}
 	key, lastKey := child.backlogKey(true), lastTimer.backlogKey(true)

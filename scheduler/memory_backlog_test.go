@@ -11,7 +11,7 @@ import (
 func checkBacklogs(s *State) error {
 	want := map[backlogKey]backlog{}
 	for _, t := range s.tasks {
-		key := t.backlogKey(t.isTimer())
+		key := t.backlogKey(t.startsLate())
 		b := want[key]
 		b.key = key
 		b.tasks++
@@ -117,7 +117,7 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 	timers := uint64(len(f.tasks))
 	f.useReserve()
 	discarded := f.work(func(x *TaskRecord) *Complete {
-		if !x.isTimer() || x.Depth == days {
+		if !x.startsLate() || x.Depth == days {
 			return success(x, 0)
 		}
 		if x.Depth > 0 && f.memoryIsFull() && f.RoomFor(&Submit{Kind: Run, Delay: second}) > 0 {

@@ -29,8 +29,8 @@ func (t *TaskRecord) backlogKey(timer bool) backlogKey {
 	return k
 }
 
-// isTimer reports whether a task was submitted with a delay or a start time.
-func (t *TaskRecord) isTimer() bool {
+// startsLate reports whether a task of any source was submitted with a delay or a start time.
+func (t *TaskRecord) startsLate() bool {
 	if t.Attempt == 0 && t.NotBefore != 0 {
 		return true
 	}
@@ -80,7 +80,7 @@ type backlogList struct {
 // count replaces the bytes that a task has counted. They are 0 for a task that is not live.
 func (l *backlogList) count(t *TaskRecord, bytes uint64) {
 	was := t.countedAs
-	t.countedAs = countedAs{timer: t.isTimer(), part: t.backlogPart()}
+	t.countedAs = countedAs{timer: t.startsLate(), part: t.backlogPart()}
 	key := t.backlogKey(t.countedAs.timer)
 	if bytes > 0 {
 		l.add(key, 1, bytes, t.countedAs.part)
@@ -118,7 +118,7 @@ func (l *backlogList) add(key backlogKey, tasks int, bytes uint64, part backlogP
 
 // of returns the backlog that a task has or would join.
 func (l *backlogList) of(t *TaskRecord) backlog {
-	if b := l.byKey[t.backlogKey(t.isTimer())]; b != nil {
+	if b := l.byKey[t.backlogKey(t.startsLate())]; b != nil {
 		return *b
 	}
 	return backlog{}

@@ -42,7 +42,7 @@ func (l otherTimers) remove(t *TaskRecord) {
 
 // IsTimerOfNamespace reports whether a live task is a timer of its namespace. The tasks of jobs are not, because they end with their job.
 func (t *TaskRecord) IsTimerOfNamespace() bool {
-	return t.Namespace != "" && t.Job == "" && t.Kind == Run && t.isTimer()
+	return t.Namespace != "" && t.Job == "" && t.Kind == Run && t.startsLate()
 }
 
 func (t *TaskRecord) isOwnMessage() bool { return t.Options != nil && t.Options.ownMessage }

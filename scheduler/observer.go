@@ -21,6 +21,9 @@ type Observer interface {
 	Removed(id string, finished int64)
 }
 
+// hearingObserver is an Observer that also follows the Hearing of failed tasks.
+type hearingObserver interface{ Heard(t *TaskRecord) }
+
 // Observe sets the only observer. Queries do not use it, so they can run meanwhile.
 func (s *State) Observe(o Observer) {
 	if o == nil {

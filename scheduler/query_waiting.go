@@ -1,6 +1,10 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+
+	"farm/internal/work/source"
+)
 
 // WaitsFor describes for people why a queued task waits, or that the worker of a running one is silent.
 // It returns "" for other tasks. There
@@ -16,7 +20,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.describeBlocked(t)
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
-	case t.awaiting && t.isReply():
+	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())

@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
+	"farm/internal/work/source"
 )
 
 const (
@@ -15,8 +16,6 @@ const (
 	// epochGap is added to the epoch of a restored farm, because the original farm has used further
 	// epochs since the backup.
 	epochGap = 1 << 32
-	// interrupted is the first word of the cause if Refound fails a task.
-	interrupted = "interrupted"
 	// restoredBy is the creator of the tokens that only lend their rights to restored work.
 	restoredBy = "restore"
 )
@@ -103,8 +102,7 @@ func (s *State) forgetNodes() {
 func (s *State) failInterrupted(tasks []*TaskRecord) {
 	for _, t := range slices.Backward(tasks) {
 		if !t.State.Final() {
-			t.addCause(interrupted + ": the farm was restored from a backup in which the task was running")
-			s.finish(t, Failed, nil)
+			s.fail(t, source.Interrupted, "the farm was restored from a backup in which the task was running")
 		}
 	}
 }

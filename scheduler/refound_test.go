@@ -49,7 +49,7 @@ func TestRefoundAnyState(t *testing.T) {
 		}
 		for _, old := range before.live.where(func(x *TaskRecord) bool { return x.State == Running && !x.Cancelling && !s.isOverdue(x) }) {
 			x := s.Task(old.ID)
-			if kind, _ := x.Verdict(); c.FailRunning != (kind == interrupted) || c.FailRunning == (x.State == Queued) || x.Losses != old.Losses || x.Failures != old.Failures {
+			if kind, _ := x.Verdict(); c.FailRunning != (kind == "interrupted") || c.FailRunning == (x.State == Queued) || x.Losses != old.Losses || x.Failures != old.Failures {
 				t.Fatalf("a running task became %+v", x)
 			}
 		}

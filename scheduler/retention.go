@@ -1,6 +1,10 @@
 package scheduler
 
-import "cmp"
+import (
+	"cmp"
+
+	"farm/internal/work/source"
+)
 
 // retentionStore keeps the finished tasks and jobs, and decides when they go. With each one it releases the
 // checkpoints, files and chunks that it holds. It never changes a live task or an open job.
@@ -74,7 +78,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	hasTie := t.isTied() || t.isRequest()
+	hasTie := t.Source().Tied() || t.Source() == source.Request
 	if t.hasValues() || t.hasFurtherRecords() || t.isFailedMessage() || hasTie {
 		kind = listedLarge
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/internal/work/source"
 	"farm/scheduler/internal/heap"
 )
 
@@ -367,7 +368,7 @@ const runMark = ".run-"
 // removal of the schedule.
 func (s *State) RunAt(t *TaskRecord) int64 {
 	i := strings.LastIndex(t.ID, runMark)
-	if i < 0 || t.Parent != "" || s.Schedule(t.ID[:i]) == nil {
+	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
 		return 0
 	}
 	return (t.Submitted + s.Shift) / second * second
@@ -396,6 +397,7 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 	if s.reserveIsUsed() && s.addsToBacklog(t) {
 		return s.lackOfMemory(x.By)
 	}
+	t.scheduled = true
 	return s.submit(s.withoutCode(t), x.By) // the schedule can be older than the deployment
 }
 

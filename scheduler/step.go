@@ -167,7 +167,7 @@ func (s *State) Step(c Command) Result {
 		r = s.submit(c, s.access.actor)
 	case *Complete:
 		r = s.complete(c)
-	case *Detach, *Cancel, *Retry, *RemoveTask, *PurgeTask:
+	case *Detach, *Hear, *Cancel, *Retry, *RemoveTask, *PurgeTask:
 		r = s.stepTask(c)
 	case *Return:
 		s.correctEnd(c)
@@ -226,6 +226,8 @@ func (s *State) Step(c Command) Result {
 // stepTask applies a client's command about an existing task.
 func (s *State) stepTask(c Command) (r Result) {
 	switch c := c.(type) {
+	case *Hear:
+		r = s.hear(c)
 	case *Detach:
 		r = s.detach(c)
 	case *Cancel:

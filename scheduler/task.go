@@ -2,9 +2,6 @@ package scheduler
 
 import (
 	"bytes"
-	"fmt"
-	"slices"
-	"strings"
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
@@ -79,6 +76,7 @@ type TaskRecord struct {
 	deadlineIndex heap.Position // position in the heap of deadlines
 	delayIndex    heap.Position // position in the heap of delayed tasks
 	countedAs     countedAs     // see backlogList.count
+	facts         taskFacts     // see task_source.go
 	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>
@@ -136,7 +134,7 @@ const (
 )
 
 func (t *TaskRecord) append(b []byte) []byte {
-	b = appendOwner(t.history.append(t.separate.append(b)), t.By)
+	b = appendOwner(t.facts.append(t.history.append(t.separate.append(b))), t.By)
 	used := t.hasUsage()
 	if used {
 		b = t.Usage.append(append(b, usedVersion))
@@ -205,11 +203,15 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 	r := wire.NewReader(b)
 	separate := readSeparateBody(r)
 	history := readTaskHistory(r)
+	facts, err := readTaskFacts(r)
+	if err != nil {
+		return nil, err
+	}
 	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history}
+	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()
@@ -257,42 +259,4 @@ func (t *TaskRecord) leaveRecord() {
 	for i := range t.Earlier {
 		t.Earlier[i].Outcome = bytes.Clone(t.Earlier[i].Outcome)
 	}
-}
-
-// addCause records why the current or last attempt failed.
-func (t *TaskRecord) addCause(cause string) { t.addCauseOf(t.Attempt, cause) }
-
-// addCauseOf records why an attempt ended. It keeps the newest MaxCauses causes.
-func (t *TaskRecord) addCauseOf(attempt uint32, cause string) {
-	cause = fmt.Sprintf("attempt %d: %s", attempt, cause)
-	if len(cause) > MaxCauseBytes {
-		cause = strings.Clone(cause[:MaxCauseBytes]) // or the task would hold the whole text
-	}
-	if len(t.Causes) == MaxCauses {
-		t.Causes = t.Causes[1:]
-	}
-	t.Causes = append(t.Causes[:len(t.Causes):len(t.Causes)], cause)
-}
-
-// Outdated reports whether the task is a change that was planned for an older version of its
-// namespace. Its client has planned the change again as another task.
-func (t *TaskRecord) Outdated() bool {
-	code, _ := t.Refusal()
-	return code == Conflict && (t.Kind == Patch || t.Kind == PatchChunks || t.Kind == Commit)
-}
-
-// refusalMark separates the code from the detail in the cause of a task that Step refused.
-const refusalMark = ": "
-
-// Refusal returns the reason why Step refused to execute a task that needs no worker, or to
-// accept the tasks that it submitted. detail is for people. The result has no meaning for a
-// task whose outcome has the reason of its failure. A client can plan a patch again that was
-// refused with Conflict.
-func (t *TaskRecord) Refusal() (Code, string) {
-	if t.State != Failed || len(t.Causes) == 0 {
-		return 0, ""
-	}
-	_, cause, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
-	name, detail, _ := strings.Cut(cause, refusalMark)
-	return Code(max(slices.Index(codeNames[:], name), 0)), detail
 }

@@ -1,6 +1,9 @@
 package scheduler
 
-import "farm/scheduler/internal/placement"
+import (
+	"farm/internal/work/source"
+	"farm/scheduler/internal/placement"
+)
 
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
@@ -194,7 +197,7 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	if s.Level < Transactions {
 		return true
 	}
-	if t.isNamedTimer() { // a task before it can still replace it
+	if t.Source() == source.NamedTimer { // a task before it can still replace it
 		return false
 	}
 	if t.placing.Pool() != before.placing.Pool() { // they would share a slot

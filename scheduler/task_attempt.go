@@ -49,7 +49,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 			children, r = s.outputsAllowed(t, c, rerun)
 		}
 		if r.Code != OK {
-			cause = r.Code.String() + refusalMark + r.Detail
+			cause = r.Code.String() + kindMark + r.Detail
 		}
 	}
 	if r.Code == Missing {
@@ -170,7 +170,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.returnElsewhere(t, c.Cause)
 	default:
 		t.Failures++
-		t.addCause(c.Cause)
+		t.addFailure(decodeFailure(c.Cause), c.Cause)
 		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
 			t.inputsDone = 0
 			t.keepOutcome(c.Outcome, s.Level)

@@ -27,7 +27,7 @@ func (n *note) cancels(t *TaskRecord) bool {
 		return false
 	}
 	if n.state == onlyTied {
-		return t.isTied()
+		return t.Source().Tied()
 	}
 	return n.remover == "" || t.Options.ownMessage
 }

@@ -1,5 +1,7 @@
 package scheduler
 
+import "farm/internal/work/source"
+
 // namespaceStore changes data and knows nothing of its consequences. The methods here call it for a task,
 // and then wake the blocked tasks and tell the workers.
 
@@ -28,7 +30,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		return
 	}
 	t.Failures++
-	t.addCause(r.Code.String() + refusalMark + r.Detail)
+	t.addFailure(failure{source.Refused, r.Code}, r.Code.String()+kindMark+r.Detail)
 	s.finish(t, Failed, nil)
 }
 

@@ -2,8 +2,8 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 
+	"farm/internal/work/source"
 	"farm/scheduler/internal/heap"
 )
 
@@ -105,8 +105,7 @@ func (s *State) failAtDeadline(t *TaskRecord) {
 	if s.endIfCancelling(t) {
 		return
 	}
-	t.addCause(expired + ": its deadline came while " + was)
-	s.finish(t, Failed, nil)
+	s.fail(t, source.Expired, "its deadline came while "+was)
 }
 
 // revokeWithSuccessors revokes a running task and the later tasks of its namespace that build
@@ -123,24 +122,4 @@ func (s *State) revokeWithSuccessors(t *TaskRecord) {
 			s.revoke(n.tasks[n.running-1])
 		}
 	}
-}
-
-// The first word of the cause if Step itself fails a task.
-const (
-	expired    = "expired"
-	dependency = "dependency"
-)
-
-// Verdict returns the reason why Step failed a task without a report of a worker. kind is
-// "expired", "dependency" or "interrupted", and detail is for people. For other tasks, kind is empty.
-func (t *TaskRecord) Verdict() (kind, detail string) {
-	if t.State != Failed || len(t.Causes) == 0 || len(t.Outcome) > 0 {
-		return "", ""
-	}
-	_, cause, _ := strings.Cut(t.Causes[len(t.Causes)-1], ": ") // without "attempt N"
-	kind, detail, _ = strings.Cut(cause, ": ")
-	if kind != expired && kind != dependency && kind != interrupted {
-		return "", ""
-	}
-	return kind, detail
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"farm/internal/work/source"
 )
 
 // A task can depend on others. It is in no queue until its condition holds, and then it is
@@ -286,8 +288,7 @@ func (s *State) countAwaiting(t *TaskRecord, by int) {
 }
 
 func (s *State) failDependent(t *TaskRecord) {
-	t.addCause(dependency + ": " + t.Options.failureReason())
-	s.finish(t, Failed, nil)
+	s.fail(t, source.Dependency, t.Options.failureReason())
 }
 
 // updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
@@ -299,7 +300,7 @@ func (s *State) updateDependents(end note) {
 	}
 	for _, t := range s.dependencies.take(end) {
 		s.spend(informing, t)
-		if t.isReply() && !s.hasOutcomeFor(t) {
+		if t.Source() == source.Reply && !s.hasOutcomeFor(t) {
 			s.dependencies.waitAgain(t)
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/source"
 	"farm/scheduler/internal/placement"
 )
 
@@ -37,7 +38,7 @@ func (s *State) followReport(t *TaskRecord, c *Complete) *Complete {
 	switch {
 	case c.Status == Success && len(s.health.byWorker) > 0:
 		s.followSuccess(t)
-	case c.Status == Failure && t.isAnswer(c.Cause):
+	case c.Status == Failure && t.Source().Answers() && decodeFailure(c.Cause).kind == source.Returned:
 	case c.Status == Failure && t.Failures >= t.Retries:
 		s.followLastFailure(t, c.Cause)
 	case c.Status == Failure:

@@ -1,6 +1,10 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
 
 // Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any order. A client that sends
 // many at once, and needs their order, lets each name the task before it. It sends those again that have come too early.
@@ -17,9 +21,22 @@ func (s *State) comesTooEarly(c *Submit) bool {
 
 // decodeFollowing reads a Submit after the type byte cmdFollowing.
 func decodeFollowing(r *wire.Reader) (Command, error) {
-	earlier, t := r.String(), r.Byte()
-	maySubmit := t == cmdSubmit || t == cmdSubmitWith || t == cmdCounted
-	if earlier == "" || !maySubmit {
+	earlier := r.String()
+	if earlier == "" {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitWith, cmdCounted)
+	if err != nil {
+		return nil, err
+	}
+	c.Follows = earlier
+	return c, nil
+}
+
+// decodeSubmitOf reads a Submit that must begin with one of the type bytes.
+func decodeSubmitOf(r *wire.Reader, types ...byte) (*Submit, error) {
+	t := r.Byte()
+	if !slices.Contains(types, t) {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)
@@ -30,6 +47,5 @@ func decodeFollowing(r *wire.Reader) (Command, error) {
 	if !ok {
 		return nil, wire.ErrCorrupt
 	}
-	submit.Follows = earlier
 	return submit, nil
 }

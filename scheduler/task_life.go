@@ -125,12 +125,15 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	}
 	if parent != nil {
 		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
+	}
+	s.setTimes(t)
+	s.recordSource(t, c, parent)
+	if parent != nil {
 		s.inheritOutsiders(t, parent)
 		s.noteSentFrom(t, parent)
 		s.noteSender(t, parent)
 		s.noteOrigin(t, c, parent)
 	}
-	s.setTimes(t)
 	s.noteLateStart(t)
 	s.noteCaller(t)
 	if c.Kind == PatchChunks {
@@ -233,7 +236,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	s.Seq++
 	t.seq = s.Seq
 	t.State = Running
-	if s.Level >= ownBacklogs && t.isTimer() { // a backoff will overwrite NotBefore
+	if s.Level >= ownBacklogs && t.startsLate() { // a backoff will overwrite NotBefore
 		t.options().startsLate = true
 	}
 	t.Attempt = t.nextAttempt()

@@ -51,7 +51,7 @@ type TaskOptions struct {
 	caller         callerTraits    // see task_answer.go
 	standing       standing        // see transaction_held.go
 	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
-	startsLate     bool            // the task has had a delay or a start time, see isTimer and task_answer.go
+	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
 	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
 	messageIndex   int32           // index in State.messages; not stored
 	origin         string          // see task_origin.go

@@ -23,7 +23,7 @@ func (t *TaskRecord) Origin() string {
 
 // noteOrigin gives a new subtask its origin. Work that touches no namespace needs none.
 func (s *State) noteOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
-	if t.isTied() { // a reply gets its origin in noteReplied
+	if t.Source().Tied() { // a reply gets its origin in noteReplied
 		return
 	}
 	origin := parent.Origin()
@@ -122,7 +122,7 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*Tas
 		return false, nil
 	}
 	due = slices.ContainsFunc(n.tasks[:min(len(n.tasks), examinedLine)], func(t *TaskRecord) bool {
-		return t.Parent != "" && t.Namespace == namespace && !t.isTimer() && t.Deployment() == nil
+		return t.Parent != "" && t.Namespace == namespace && !t.startsLate() && t.Deployment() == nil
 	})
 	return due, s.failedMessages(failuresIn(namespace), limit, func(t *TaskRecord) bool { return t.Finished <= n.Created })
 }

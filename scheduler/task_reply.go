@@ -1,6 +1,10 @@
 package scheduler
 
-import "slices"
+import (
+	"slices"
+
+	"farm/internal/work/source"
+)
 
 // A method submits a request together with its reply: a message to its own namespace that depends on the request. So the reply
 // has its room from the start, and the end of the request cannot fail. Deployments and removals see it like any waiting message.
@@ -14,13 +18,10 @@ import "slices"
 //
 // If the reply has been cancelled, nobody would hear an error. The request then ends like any other message.
 
-func (t *TaskRecord) isRequest() bool { return t.tie().reply != "" }
-func (t *TaskRecord) isReply() bool   { return t.tie().request != "" }
-
 // awaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
 func (l tieRecords) awaitsReply(t *TaskRecord) bool {
 	x := t.tie()
-	return t.isRequest() && l.holder(x.sender, replyName(x.reply)) != ""
+	return t.Source() == source.Request && l.holder(x.sender, replyName(x.reply)) != ""
 }
 
 // noteReplied decides whether the end of a request is the outcome for its reply.
@@ -43,14 +44,14 @@ func (s *State) noteReplied(t *TaskRecord) {
 
 // needsRepair reports whether a request has failed without an answer of its method, and although it is still wanted.
 func (t *TaskRecord) needsRepair() bool {
-	verdict, _ := t.Verdict()
-	isGivenUp := t.Cancelling || verdict == expired || verdict == dependency
-	return t.State == Failed && !isGivenUp && !t.returnedError()
+	verdict := t.verdict()
+	isGivenUp := t.Cancelling || verdict == source.Expired || verdict == source.Dependency
+	return t.State == Failed && !isGivenUp && t.failure().kind != source.Returned
 }
 
 // cancelFinished answers the cancellation of a finished task. An operator must not believe that it has ended the wait of a sender.
 func (s *State) cancelFinished(id string) Result {
-	awaitsRepair := func(t *TaskRecord) bool { return t.isReply() && !s.hasOutcomeFor(t) }
+	awaitsRepair := func(t *TaskRecord) bool { return t.Source() == source.Reply && !s.hasOutcomeFor(t) }
 	if slices.ContainsFunc(s.dependencies.waiting[id], awaitsRepair) {
 		return refuse(Conflict, `task %s has failed, and its sender waits for a reply: use "farm task retry" or "farm task remove"`, id)
 	}

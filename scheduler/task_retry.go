@@ -1,6 +1,9 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"farm/internal/wire"
+	"farm/internal/work/source"
+)
 
 // A failed or cancelled task keeps everything that it needs to run again. Clients can retry it,
 // or remove it before its retention period ends.
@@ -64,7 +67,7 @@ func (s *State) retry(c *Retry) Result {
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
 	case c.Selected && t.answerIsFinal():
 		return refuse(Conflict, "the answer to the caller of task %s is final, so no selection of tasks repeats the call", c.ID)
-	case c.Selected && !t.isTied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
+	case c.Selected && !t.Source().Tied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
 		return refuse(Conflict, `namespace %s was removed after it had sent task %s to itself: use "farm task remove", or retry the task by its ID`, t.Namespace, c.ID)
 	}
 	if r := s.retryAllowed(t); r.Code != OK {
@@ -229,7 +232,7 @@ func (s *State) discard(c *RemoveTask) Result {
 	}
 	s.retention.removeRetained(t)
 	s.retention.releaseFinished(t, s.moment())
-	if t.isRequest() { // its reply has waited for a repair
+	if t.Source() == source.Request { // its reply has waited for a repair
 		s.dependencies.end(t)
 	}
 	return Result{Code: OK, Order: t.Order}

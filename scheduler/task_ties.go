@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/internal/work/source"
 )
 
 // Named timers and replies are tied to the object that has sent them. Such a task can run only while a record names it:
@@ -61,12 +62,9 @@ func (t *TaskRecord) Ties() (timer, request, reply string) {
 	return x.timer, x.request, x.reply
 }
 
-func (t *TaskRecord) isNamedTimer() bool { return t.tie().timer != "" }
-func (t *TaskRecord) isTied() bool       { return t.isNamedTimer() || t.isReply() }
-
 // tieName returns the name in the record of a tied task.
 func (t *TaskRecord) tieName() string {
-	if t.isReply() {
+	if t.Source() == source.Reply {
 		return replyName(t.ID)
 	}
 	return t.tie().timer
@@ -93,7 +91,7 @@ func (l tieRecords) holder(namespace, name string) string {
 
 // holds reports whether a task is tied, and its object still wants it.
 func (l tieRecords) holds(t *TaskRecord) bool {
-	return t.isTied() && l.holder(t.Namespace, t.tieName()) == t.ID
+	return t.Source().Tied() && l.holder(t.Namespace, t.tieName()) == t.ID
 }
 
 func (l tieRecords) count(namespace string) int {
@@ -153,14 +151,14 @@ func (s *State) endTies(namespace string, remover *TaskRecord) {
 	if !s.ties().clear(namespace) {
 		return
 	}
-	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.isTied() })
+	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.Source().Tied() })
 	slices.SortFunc(tied, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	s.cancelCalls(note{name: namespace, remover: remover.ID, state: onlyTied}, tied)
 }
 
 // noteEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
 func (l tieRecords) noteEnded(t *TaskRecord) {
-	if t.State == Cancelled && t.isTied() && !l.holds(t) {
+	if t.State == Cancelled && t.Source().Tied() && !l.holds(t) {
 		t.Options.tie.ended = true
 	}
 }
@@ -170,11 +168,11 @@ func (s *State) tieAllowsRetry(t *TaskRecord) Result {
 	switch x := t.tie(); {
 	case x.replied:
 		return refuse(Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.reply, t.ID)
-	case t.isNamedTimer() && !s.ties().holds(t):
+	case t.Source() == source.NamedTimer && !s.ties().holds(t):
 		return refuse(Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove"`, x.timer, t.Namespace, t.ID)
-	case t.isReply() && !s.ties().holds(t):
+	case t.Source() == source.Reply && !s.ties().holds(t):
 		return refuse(Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove"`, t.Namespace, t.ID)
-	case t.isReply() && s.tasks[x.request] == nil && !s.hasOutcomeFor(t):
+	case t.Source() == source.Reply && s.tasks[x.request] == nil && !s.hasOutcomeFor(t):
 		return refuse(Conflict, "task %s is the reply to task %s: retry or remove that task first", t.ID, x.request)
 	}
 	return Result{Code: OK}

@@ -17,7 +17,7 @@ var objectMutations = []mutation{
 	},
 	{
 		name: "left-reply", what: "a reply revives an object that has removed itself", promise: "one reply", scenario: "objects",
-		edits: []edit{{"scheduler/task_messages.go", "remover: t.ID}, own)", "remover: t.ID}, slices.DeleteFunc(own, (*TaskRecord).isReply))"}},
+		edits: []edit{{"scheduler/task_messages.go", "remover: t.ID}, own)", "remover: t.ID}, slices.DeleteFunc(own, func(x *TaskRecord) bool { return x.tie().request != \"\" }))"}},
 	},
 	{
 		name: "second-answer", what: "a bulk retry repeats the answers to the role call", promise: "answers are final", scenario: "objects",

@@ -83,7 +83,7 @@ var places = []place{
 	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"}, tests: []string{"internal/taskopts"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/source", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},

@@ -43,10 +43,7 @@ var textExceptions = map[string]string{
 	// These functions read a format, and not words.
 	"internal/front/assist.annotate": "TaskError.Message promises positions as LINE:COLUMN",
 	"dashboard.markSource":           "TaskError.Message promises positions as LINE:COLUMN",
-	"scheduler.returnedError":        "the scheduler reads the kind in its own record, and imports only pure packages",
-	"scheduler.isAnswer":             "the scheduler reads the kind in a report, and imports only pure packages",
-	"scheduler.Refusal":              "the scheduler reads the code in its own record, and imports only pure packages",
-	"scheduler.Verdict":              "the scheduler reads the kind in its own record, and imports only pure packages",
+	"scheduler.decodeFailure":        "reports and earlier records have a failure as KIND: DETAIL",
 
 	"worker/internal/runner.NoteWhole": "its field Cause is a code of the type changes.Cause",
 

@@ -1,0 +1,76 @@
+package source
+
+// Hearing says who knows of a failure, and so what farm may advise.
+type Hearing uint8
+
+const (
+	// Unheard means that nobody has waited for the task. A retry surprises nobody, so farm advises one.
+	Unheard Hearing = iota + 1
+	// Unconfirmed means that a client may know of the failure, and may have repeated the work. An
+	// operator must look at it, but farm advises no retry.
+	Unconfirmed
+	// Answer means that the failure is the result for which somebody has asked. It is no problem.
+	Answer
+)
+
+// String returns the name of the hearing. The first two are states in filters.
+func (h Hearing) String() string {
+	return [...]string{Unheard: "unheard", Unconfirmed: "unconfirmed", Answer: "answer"}[h]
+}
+
+// hearings has the hearing of a returned error, and that of all other kinds of failure.
+type hearings struct{ returned, other Hearing }
+
+var (
+	unheard     = hearings{Unheard, Unheard}
+	unconfirmed = hearings{Unconfirmed, Unconfirmed}
+)
+
+// row has the rules of one source. The methods below explain its columns.
+type row struct {
+	name           string
+	awaited, alone hearings
+	keepsStart     bool
+	tied           bool
+}
+
+// table is part of the state machine: a change of a released row needs a feature level.
+//
+// A caller who has not waited can still read the error of its Call later. A Request is awaited if its
+// reply has got the outcome. If the sender of a declined request is gone, a retry would act for nobody.
+// Only a retry gives an object its named timer or reply, so no client can hear their failures for it.
+var table = [...]row{
+	Client:     {name: "client", awaited: unconfirmed, alone: unheard},
+	Call:       {name: "call", awaited: hearings{Answer, Unconfirmed}, alone: unconfirmed},
+	Delayed:    {name: "delayed", awaited: unconfirmed, alone: unheard},
+	Schedule:   {name: "schedule", awaited: unconfirmed, alone: unheard},
+	Job:        {name: "job", awaited: unconfirmed, alone: unheard},
+	Subtask:    {name: "subtask", awaited: unconfirmed, alone: unheard},
+	Message:    {name: "message", awaited: unconfirmed, alone: unheard},
+	Timer:      {name: "timer", awaited: unconfirmed, alone: unheard, keepsStart: true},
+	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, tied: true},
+	Request:    {name: "request", awaited: hearings{Answer, Answer}, alone: hearings{Unconfirmed, Unheard}, keepsStart: true},
+	Reply:      {name: "reply", awaited: unheard, alone: unheard, tied: true},
+}
+
+// Hearing returns who knows of a failure. awaited means that somebody has waited for the task.
+func (s Source) Hearing(f Failure, awaited bool) Hearing {
+	h := table[s].alone
+	if awaited {
+		h = table[s].awaited
+	}
+	if f == Returned {
+		return h.returned
+	}
+	return h.other
+}
+
+// Answers reports whether a returned error is an ordinary result, for which no worker is to blame.
+func (s Source) Answers() bool { return table[s].awaited.returned == Answer }
+
+// KeepsStart reports whether a retry waits for a start time that has not come yet. Other tasks run at once.
+func (s Source) KeepsStart() bool { return table[s].keepsStart }
+
+// Tied reports whether the task is a part of its object. The removal of the object ends it. Until the
+// object ends it, a failed task stays beyond its retention period, and afterwards nobody can retry it.
+func (s Source) Tied() bool { return table[s].tied }

@@ -1,0 +1,64 @@
+package scheduler
+
+import (
+	"farm/internal/wire"
+	"farm/internal/work/source"
+)
+
+// A submission says whether its client waits. Two commands correct that later.
+
+// Detach notes that the client of a deployed method has stopped waiting, so that an operator sees a later error. It changes
+// no other task, and no finished call. It needs the level finalAnswers.
+type Detach struct{ ID string }
+
+// Hear notes that a client has waited for an unheard task after all, and has got its failure. It needs
+// the level recordedSources.
+type Hear struct {
+	ID    string
+	Order uint64 // of the failed task; a retry or a new task with the ID has another one
+}
+
+// AppendTo implements Command.
+func (c *Detach) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDetach), c.ID) }
+
+// AppendTo implements Command.
+func (c *Hear) AppendTo(b []byte) []byte {
+	return wire.AppendUint(wire.AppendString(append(b, cmdHear), c.ID), c.Order)
+}
+
+// decodeAwaited reads a Submit after the type byte cmdAwaited.
+func decodeAwaited(r *wire.Reader) (Command, error) {
+	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitWith, cmdCounted, cmdFollowing)
+	if err != nil {
+		return nil, err
+	}
+	c.Awaited = true
+	return c, nil
+}
+
+func (s *State) detach(c *Detach) Result {
+	t := s.tasks[c.ID]
+	if s.Level < finalAnswers || t == nil || t.Source() != source.Call {
+		return Result{Code: Duplicate}
+	}
+	t.Options.caller |= callerDetached
+	s.touch(t)
+	return Result{Code: OK, Order: t.Order}
+}
+
+// hear leaves a retried task unheard: whoever waits for it is repairing it, and may need a second try.
+func (s *State) hear(c *Hear) Result {
+	t := s.Task(c.ID)
+	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard {
+		return Result{Code: Duplicate}
+	}
+	if wasRetried := t.timing().request != nil; wasRetried || t.facts.source == 0 {
+		return Result{Code: Duplicate}
+	}
+	t.facts.awaited = true // the record keeps its size, and the task stays parked
+	s.rec.Put("t/"+t.ID, t.append(nil))
+	if o, ok := s.retention.observer.(hearingObserver); ok {
+		o.Heard(t)
+	}
+	return Result{Code: OK, Order: t.Order}
+}
