@@ -3,6 +3,7 @@ package scheduler
 import (
 	"strings"
 
+	"farm/internal/work/source"
 	"farm/scheduler/internal/placement"
 )
 
@@ -21,7 +22,7 @@ func (t *TaskRecord) ownSide(level uint64) placement.Side {
 	switch {
 	case level < servedCallers || t.Deployment() == nil:
 		return 0
-	case t.hasListener() && !t.callerIs(callerDetached):
+	case t.Source() == source.Call && t.isAwaited():
 		return placement.Awaited
 	}
 	return placement.Background
@@ -87,7 +88,7 @@ func (s *State) updatePulled(n *NamespaceRecord) {
 	}
 }
 
-// updateSide must follow a change of the source or the deployment of a live call.
+// updateSide must follow the end of a caller's wait, and a change of the deployment of a live call.
 func (s *State) updateSide(t *TaskRecord) {
 	if s.Level < servedCallers || !t.callsMethod() {
 		return

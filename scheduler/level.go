@@ -310,6 +310,9 @@ const (
 	uniqueSchedules = 9
 	// distantTimes is the level from which start times and deadlines can be a hundred years away. See task_timing.go.
 	distantTimes = 9
+	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
+	// its failure. See task_source.go.
+	recordedSources = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 
+	"farm/internal/work/source"
 	"farm/scheduler/internal/placement"
 )
 
@@ -20,7 +21,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.describeBlocked(t)
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
-	case t.awaiting && t.isReply():
+	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())

@@ -105,7 +105,7 @@ func testRunAt(t *testing.T, s *suite) {
 		t.Errorf("both: %v", err)
 	}
 	if _, err := tasks.Submit(t.Context(), s.Client, name, "", tasks.Task{At: at.AddDate(101, 0, 0)}); !errors.Is(err, tasks.ErrInvalid) {
-		t.Errorf("in two years: %v", err)
+		t.Errorf("in 101 years: %v", err)
 	}
 }
 
