@@ -3,6 +3,7 @@ package farmtest
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -34,7 +35,7 @@ func refusalOfFarm(t farm.Task, now time.Time) error {
 		return err
 	}
 	if r := validate.Command(c, func() (uint64, int64) { return scheduler.NewestLevel, now.UnixNano() }); r != nil {
-		return r
+		return errors.New(r.Message)
 	}
 	return nil
 }
