@@ -32,12 +32,12 @@ func fireReports(s *State, times int, late int64) *State {
 	return mustLoad(s.settled())
 }
 
-// The times that run depend neither on the lateness of the leader nor on an outage.
+// The times that run do not depend on the lateness of the leader, and a catch-up respects the key.
 func TestUniqueScheduleRunsOnceInEachPeriod(t *testing.T) {
 	const times = 24
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for every := int64(1); every <= 3; every++ {
-		for _, together := range []int{1, 4} {
+		for _, together := range []int{1, 2, 6} {
 			s := stateWithReports(uniqueSchedules, every*reportEvery)
 			for range times / together {
 				s = fireReports(s, together, rnd.Int64N(second))
