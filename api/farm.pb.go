@@ -399,6 +399,7 @@ type Call struct {
 	//	*Call_GetActivity
 	//	*Call_CountCalls
 	//	*Call_Detach
+	//	*Call_Hear
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
 	//	*Call_Get
@@ -641,6 +642,15 @@ func (x *Call) GetDetach() *Detach {
 	if x != nil {
 		if x, ok := x.Op.(*Call_Detach); ok {
 			return x.Detach
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetHear() *Hear {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Hear); ok {
+			return x.Hear
 		}
 	}
 	return nil
@@ -1179,6 +1189,10 @@ type Call_Detach struct {
 	Detach *Detach `protobuf:"bytes,127,opt,name=detach,proto3,oneof"`
 }
 
+type Call_Hear struct {
+	Hear *Hear `protobuf:"bytes,2200,opt,name=hear,proto3,oneof"`
+}
+
 type Call_ListMapTasks struct {
 	ListMapTasks *ListMapTasks `protobuf:"bytes,225,opt,name=list_map_tasks,json=listMapTasks,proto3,oneof"`
 }
@@ -1416,6 +1430,8 @@ func (*Call_GetActivity) isCall_Op() {}
 func (*Call_CountCalls) isCall_Op() {}
 
 func (*Call_Detach) isCall_Op() {}
+
+func (*Call_Hear) isCall_Op() {}
 
 func (*Call_ListMapTasks) isCall_Op() {}
 
@@ -2599,6 +2615,9 @@ type Submit struct {
 	// The client may never read the outcome of this call of a deployed method, so its error is a problem of the farm.
 	// Nodes ignore this field below feature level 8.
 	Detached bool `protobuf:"varint,105,opt,name=detached,proto3" json:"detached,omitempty"`
+	// The client waits for the outcome in a later call, so farm advises no retry after a failure. wait implies it.
+	// Nodes ignore this field below feature level 9.
+	Awaited bool `protobuf:"varint,980,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	// Labels and handlers that the worker must have, sorted: "label:key=value", "handler:name".
 	Needs  []string `protobuf:"bytes,10,rep,name=needs,proto3" json:"needs,omitempty"`
 	Queue  string   `protobuf:"bytes,11,opt,name=queue,proto3" json:"queue,omitempty"` // empty: "default"
@@ -2739,6 +2758,13 @@ func (x *Submit) GetWait() bool {
 func (x *Submit) GetDetached() bool {
 	if x != nil {
 		return x.Detached
+	}
+	return false
+}
+
+func (x *Submit) GetAwaited() bool {
+	if x != nil {
+		return x.Awaited
 	}
 	return false
 }
@@ -4722,6 +4748,59 @@ func (x *Cancel) GetId() string {
 	return ""
 }
 
+// Hear says that a client has waited for a task that was not awaited, and has got its failure. From feature level 9.
+type Hear struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Order         uint64                 `protobuf:"varint,2,opt,name=order,proto3" json:"order,omitempty"` // as in the failed Task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hear) Reset() {
+	*x = Hear{}
+	mi := &file_farm_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hear) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hear) ProtoMessage() {}
+
+func (x *Hear) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hear.ProtoReflect.Descriptor instead.
+func (*Hear) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Hear) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Hear) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
 // Detach says that the client has stopped waiting for the call of a deployed method. From feature level 8.
 type Detach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4732,7 +4811,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4744,7 +4823,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4757,7 +4836,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Detach) GetId() string {
@@ -4778,7 +4857,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4869,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4882,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetTask) GetId() string {
@@ -4846,7 +4925,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +4937,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +4950,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -4962,7 +5041,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4974,7 +5053,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4987,7 +5066,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -5042,7 +5121,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5054,7 +5133,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5067,7 +5146,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetKey) GetId() string {
@@ -5165,7 +5244,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5177,7 +5256,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5190,7 +5269,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5225,7 +5304,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5316,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5329,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5284,7 +5363,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5296,7 +5375,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5309,7 +5388,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5337,7 +5416,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5349,7 +5428,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5362,7 +5441,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5395,7 +5474,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5486,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5499,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5444,7 +5523,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5456,7 +5535,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5469,7 +5548,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5513,7 +5592,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5604,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +5617,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5575,7 +5654,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5587,7 +5666,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5600,7 +5679,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5638,7 +5717,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5650,7 +5729,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5663,7 +5742,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5705,7 +5784,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5717,7 +5796,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5730,7 +5809,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -5761,7 +5840,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5773,7 +5852,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5786,7 +5865,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Finding) GetCode() string {
@@ -5835,7 +5914,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5847,7 +5926,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5860,7 +5939,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *OpenJob) GetId() string {
@@ -5915,7 +5994,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5927,7 +6006,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5940,7 +6019,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6083,7 +6162,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6095,7 +6174,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6108,7 +6187,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6158,7 +6237,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6170,7 +6249,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6183,7 +6262,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FileID) GetPath() string {
@@ -6218,7 +6297,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6230,7 +6309,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6243,7 +6322,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SealJob) GetId() string {
@@ -6278,7 +6357,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6290,7 +6369,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6303,7 +6382,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetJob) GetId() string {
@@ -6346,7 +6425,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +6437,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +6450,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6427,7 +6506,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6439,7 +6518,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6452,7 +6531,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6481,7 +6560,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6493,7 +6572,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6506,7 +6585,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6542,7 +6621,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6554,7 +6633,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6567,7 +6646,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6631,7 +6710,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6643,7 +6722,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6656,7 +6735,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6692,7 +6771,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6783,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6796,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Receipt) GetKey() string {
@@ -6746,7 +6825,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6758,7 +6837,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6771,7 +6850,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListJobs) GetState() string {
@@ -6805,7 +6884,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6817,7 +6896,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6830,7 +6909,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -6858,7 +6937,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6870,7 +6949,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6883,7 +6962,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -6911,7 +6990,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6923,7 +7002,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6936,7 +7015,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -6961,7 +7040,7 @@ type Task struct {
 	StdoutCut   bool                   `protobuf:"varint,11,opt,name=stdout_cut,json=stdoutCut,proto3" json:"stdout_cut,omitempty"` // stdout is incomplete
 	StderrCut   bool                   `protobuf:"varint,12,opt,name=stderr_cut,json=stderrCut,proto3" json:"stderr_cut,omitempty"` // stderr is incomplete
 	Error       *TaskError             `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
-	Heard       bool                   `protobuf:"varint,105,opt,name=heard,proto3" json:"heard,omitempty"`                                // the task is a failed or cancelled call, and its caller may know that
+	Heard       bool                   `protobuf:"varint,105,opt,name=heard,proto3" json:"heard,omitempty"`                                // the task has failed or is cancelled, and its client may know that
 	FinalAnswer bool                   `protobuf:"varint,106,opt,name=final_answer,json=finalAnswer,proto3" json:"final_answer,omitempty"` // with heard: ChangeTasks does not retry the task
 	Submitted   int64                  `protobuf:"varint,14,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	Started     int64                  `protobuf:"varint,15,opt,name=started,proto3" json:"started,omitempty"`
@@ -6990,6 +7069,8 @@ type Task struct {
 	LargeResult       *Manifest     `protobuf:"bytes,159,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`
 	Progress          *Progress     `protobuf:"bytes,30,opt,name=progress,proto3" json:"progress,omitempty"`                                              // last progress of the running attempt
 	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
+	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
+	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
 	RepliesTo         string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                          // for a reply: its request
 	Reply             string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                                                   // for a request: its reply
@@ -7042,7 +7123,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7054,7 +7135,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7067,7 +7148,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Task) GetId() string {
@@ -7313,6 +7394,20 @@ func (x *Task) GetParent() string {
 		return x.Parent
 	}
 	return ""
+}
+
+func (x *Task) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Task) GetUnusedStart() int64 {
+	if x != nil {
+		return x.UnusedStart
+	}
+	return 0
 }
 
 func (x *Task) GetTimer() string {
@@ -7609,7 +7704,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7621,7 +7716,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7634,7 +7729,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7692,7 +7787,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7704,7 +7799,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7717,7 +7812,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TaskError) GetKind() string {
@@ -7785,7 +7880,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7797,7 +7892,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7810,7 +7905,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8001,7 +8096,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +8108,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +8121,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8068,7 +8163,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8080,7 +8175,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8093,7 +8188,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8121,7 +8216,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8133,7 +8228,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8146,7 +8241,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8184,7 +8279,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8196,7 +8291,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8209,7 +8304,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Failure) GetTask() string {
@@ -8270,7 +8365,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8282,7 +8377,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8295,7 +8390,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -8351,7 +8446,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8363,7 +8458,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8376,7 +8471,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8403,6 +8498,7 @@ type SearchTasks struct {
 	Text    string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`       // text in the error or the causes, in any case
 	Waiting string                 `protobuf:"bytes,5,opt,name=waiting,proto3" json:"waiting,omitempty"` // WaitingGroup.reason
 	Method  string                 `protobuf:"bytes,125,opt,name=method,proto3" json:"method,omitempty"` // as in Task; from feature level 8
+	Source  string                 `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"` // as in Task; from feature level 9
 	// Calendar times between which a finished task ended, or another one was submitted. until is
 	// exclusive. 0: no limit.
 	Since         int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
@@ -8414,7 +8510,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8426,7 +8522,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8439,7 +8535,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8484,6 +8580,13 @@ func (x *SearchTasks) GetMethod() string {
 	return ""
 }
 
+func (x *SearchTasks) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
 func (x *SearchTasks) GetSince() int64 {
 	if x != nil {
 		return x.Since
@@ -8516,7 +8619,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8528,7 +8631,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8541,7 +8644,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -8565,17 +8668,18 @@ type Activity struct {
 	DeploymentVersion uint64                 `protobuf:"varint,2,opt,name=deployment_version,json=deploymentVersion,proto3" json:"deployment_version,omitempty"`
 	Timers            []*Task                `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"` // the next one first
 	TimerCount        uint64                 `protobuf:"varint,4,opt,name=timer_count,json=timerCount,proto3" json:"timer_count,omitempty"`
-	Unfinished        []*Task                `protobuf:"bytes,5,rep,name=unfinished,proto3" json:"unfinished,omitempty"` // its other tasks, and then those that its methods have sent elsewhere
-	Latest            []*Task                `protobuf:"bytes,6,rep,name=latest,proto3" json:"latest,omitempty"`         // finished tasks, the newest first
-	Failed            []*Task                `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`         // messages to it and from its methods, and calls whose error is no answer; the newest first
-	Indexing          bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`    // as in TaskList
+	OpenRequests      string                 `protobuf:"bytes,980,opt,name=open_requests,json=openRequests,proto3" json:"open_requests,omitempty"` // describes the requests whose replies it still wants; empty if there are none
+	Unfinished        []*Task                `protobuf:"bytes,5,rep,name=unfinished,proto3" json:"unfinished,omitempty"`                           // its other tasks, and then those that its methods have sent elsewhere
+	Latest            []*Task                `protobuf:"bytes,6,rep,name=latest,proto3" json:"latest,omitempty"`                                   // finished tasks, the newest first
+	Failed            []*Task                `protobuf:"bytes,7,rep,name=failed,proto3" json:"failed,omitempty"`                                   // messages to it and from its methods, and calls whose error is no answer; the newest first
+	Indexing          bool                   `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                              // as in TaskList
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8587,7 +8691,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8600,7 +8704,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -8629,6 +8733,13 @@ func (x *Activity) GetTimerCount() uint64 {
 		return x.TimerCount
 	}
 	return 0
+}
+
+func (x *Activity) GetOpenRequests() string {
+	if x != nil {
+		return x.OpenRequests
+	}
+	return ""
 }
 
 func (x *Activity) GetUnfinished() []*Task {
@@ -8669,7 +8780,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8681,7 +8792,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8694,7 +8805,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -8714,7 +8825,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8726,7 +8837,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8739,7 +8850,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -8770,7 +8881,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8782,7 +8893,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8795,7 +8906,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -8848,7 +8959,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8860,7 +8971,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8873,7 +8984,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 type Overview struct {
@@ -8884,9 +8995,10 @@ type Overview struct {
 	Tasks    map[string]uint64      `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // number of kept tasks by state
 	Queues   []*QueueActivity       `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
 	Failures []*FailureGroup        `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"` // the largest groups
-	// The failed tasks in the two states of SearchTasks with these names. Both are set only if there are unconfirmed ones.
+	// The three parts of the failed tasks. They are set only if some tasks are not unheard.
 	Unheard       *FailureGroup   `protobuf:"bytes,105,opt,name=unheard,proto3" json:"unheard,omitempty"`
-	Unconfirmed   *FailureGroup   `protobuf:"bytes,106,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Unconfirmed   *FailureGroup   `protobuf:"bytes,106,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the calls and requests in this state of SearchTasks, if there are any
+	Awaited       *FailureGroup   `protobuf:"bytes,980,opt,name=awaited,proto3" json:"awaited,omitempty"`         // the other tasks in that state, if there are any
 	Waiting       []*WaitingGroup `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Indexing      bool            `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
 	RetryingTasks uint64          `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
@@ -8898,7 +9010,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +9022,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +9035,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -8982,6 +9094,13 @@ func (x *Overview) GetUnconfirmed() *FailureGroup {
 	return nil
 }
 
+func (x *Overview) GetAwaited() *FailureGroup {
+	if x != nil {
+		return x.Awaited
+	}
+	return nil
+}
+
 func (x *Overview) GetWaiting() []*WaitingGroup {
 	if x != nil {
 		return x.Waiting
@@ -9025,6 +9144,9 @@ type QueueActivity struct {
 	Parked        uint64                 `protobuf:"varint,4,opt,name=parked,proto3" json:"parked,omitempty"`
 	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"` // submission of the oldest queued task
 	OldestTask    string                 `protobuf:"bytes,6,opt,name=oldest_task,json=oldestTask,proto3" json:"oldest_task,omitempty"`
+	Sleeping      uint64                 `protobuf:"varint,980,opt,name=sleeping,proto3" json:"sleeping,omitempty"`                    // queued tasks that wait for their start time
+	OldestDue     int64                  `protobuf:"varint,981,opt,name=oldest_due,json=oldestDue,proto3" json:"oldest_due,omitempty"` // like oldest and oldest_task, without the sleeping tasks
+	OldestDueTask string                 `protobuf:"bytes,982,opt,name=oldest_due_task,json=oldestDueTask,proto3" json:"oldest_due_task,omitempty"`
 	Succeeded     []uint32               `protobuf:"varint,7,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"` // tasks in each interval
 	Failed        []uint32               `protobuf:"varint,8,rep,packed,name=failed,proto3" json:"failed,omitempty"`
 	Retried       []uint32               `protobuf:"varint,9,rep,packed,name=retried,proto3" json:"retried,omitempty"` // failed attempts that did not end their task
@@ -9035,7 +9157,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9047,7 +9169,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9060,7 +9182,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9105,6 +9227,27 @@ func (x *QueueActivity) GetOldestTask() string {
 	return ""
 }
 
+func (x *QueueActivity) GetSleeping() uint64 {
+	if x != nil {
+		return x.Sleeping
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldestDue() int64 {
+	if x != nil {
+		return x.OldestDue
+	}
+	return 0
+}
+
+func (x *QueueActivity) GetOldestDueTask() string {
+	if x != nil {
+		return x.OldestDueTask
+	}
+	return ""
+}
+
 func (x *QueueActivity) GetSucceeded() []uint32 {
 	if x != nil {
 		return x.Succeeded
@@ -9140,13 +9283,14 @@ type FailureGroup struct {
 	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`       // newest task
 	Newest        int64                  `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`  // end of that task
 	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"` // exact cause of that task
+	Method        string                 `protobuf:"bytes,980,opt,name=method,proto3" json:"method,omitempty"` // that this task calls
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9158,7 +9302,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9171,7 +9315,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -9209,6 +9353,13 @@ func (x *FailureGroup) GetMessage() string {
 	return ""
 }
 
+func (x *FailureGroup) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
 type WaitingGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -9218,6 +9369,7 @@ type WaitingGroup struct {
 	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"`    // submission of that task
 	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`      // the tasks do not start until somebody acts
 	Blocked       bool                   `protobuf:"varint,10,opt,name=blocked,proto3" json:"blocked,omitempty"` // the tasks wait for the condition of farm.Wait
+	Timers        uint64                 `protobuf:"varint,980,opt,name=timers,proto3" json:"timers,omitempty"`  // those of the tasks that are timers of objects
 	Held          bool                   `protobuf:"varint,1202,opt,name=held,proto3" json:"held,omitempty"`     // the tasks belong to held jobs
 	Cause         string                 `protobuf:"bytes,1691,opt,name=cause,proto3" json:"cause,omitempty"`    // code of the reason for the oldest task
 	unknownFields protoimpl.UnknownFields
@@ -9226,7 +9378,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9238,7 +9390,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9251,7 +9403,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -9303,6 +9455,13 @@ func (x *WaitingGroup) GetBlocked() bool {
 	return false
 }
 
+func (x *WaitingGroup) GetTimers() uint64 {
+	if x != nil {
+		return x.Timers
+	}
+	return 0
+}
+
 func (x *WaitingGroup) GetHeld() bool {
 	if x != nil {
 		return x.Held
@@ -9332,7 +9491,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9344,7 +9503,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9357,7 +9516,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -9414,7 +9573,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9426,7 +9585,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9439,7 +9598,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -9491,7 +9650,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9503,7 +9662,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9516,7 +9675,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -9619,7 +9778,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9631,7 +9790,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9644,7 +9803,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *GetWork) GetTask() string {
@@ -9666,7 +9825,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9678,7 +9837,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9691,7 +9850,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -9731,7 +9890,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9743,7 +9902,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9756,7 +9915,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9775,7 +9934,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9787,7 +9946,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9800,7 +9959,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -9822,7 +9981,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9834,7 +9993,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9847,7 +10006,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -9889,7 +10048,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9901,7 +10060,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9914,7 +10073,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ItemChange) GetName() string {
@@ -9953,7 +10112,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9965,7 +10124,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9978,7 +10137,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10028,7 +10187,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10040,7 +10199,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10053,7 +10212,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10122,7 +10281,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10134,7 +10293,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10147,7 +10306,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10185,7 +10344,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10197,7 +10356,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10210,7 +10369,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Namespace) GetName() string {
@@ -10315,7 +10474,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10327,7 +10486,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10340,7 +10499,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -10371,7 +10530,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10383,7 +10542,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10396,7 +10555,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -10453,7 +10612,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10465,7 +10624,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10478,7 +10637,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -10508,7 +10667,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10520,7 +10679,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10533,7 +10692,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -10562,7 +10721,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10574,7 +10733,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10587,7 +10746,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -10629,7 +10788,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10641,7 +10800,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10654,7 +10813,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Declaration) GetName() string {
@@ -10743,7 +10902,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10755,7 +10914,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10768,7 +10927,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Job) GetId() string {
@@ -11156,7 +11315,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11168,7 +11327,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11181,7 +11340,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *JobWorker) GetId() string {
@@ -11239,7 +11398,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11251,7 +11410,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11264,7 +11423,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Straggler) GetJob() string {
@@ -11361,7 +11520,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11373,7 +11532,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11386,7 +11545,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *JobWait) GetCause() string {
@@ -11456,7 +11615,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11468,7 +11627,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11481,7 +11640,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -11501,7 +11660,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11513,7 +11672,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11526,7 +11685,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -11573,7 +11732,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11585,7 +11744,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11598,7 +11757,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Status) GetLeader() string {
@@ -11761,7 +11920,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11773,7 +11932,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11786,7 +11945,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -11827,7 +11986,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11839,7 +11998,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11852,7 +12011,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -11884,7 +12043,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11896,7 +12055,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11909,7 +12068,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Problem) GetKind() string {
@@ -11966,7 +12125,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11978,7 +12137,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11991,7 +12150,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12032,7 +12191,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12044,7 +12203,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12057,7 +12216,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12110,7 +12269,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12122,7 +12281,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12135,7 +12294,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -12369,7 +12528,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12381,7 +12540,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12394,7 +12553,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -12446,7 +12605,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12458,7 +12617,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12471,7 +12630,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -12524,7 +12683,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12536,7 +12695,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12549,7 +12708,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 type FenceRequest struct {
@@ -12561,7 +12720,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12573,7 +12732,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12586,7 +12745,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -12605,7 +12764,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12617,7 +12776,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12630,7 +12789,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -12648,7 +12807,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12660,7 +12819,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12673,7 +12832,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 type TidyReply struct {
@@ -12684,7 +12843,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12696,7 +12855,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12709,7 +12868,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -12724,7 +12883,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12736,7 +12895,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12749,7 +12908,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -12794,7 +12953,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12806,7 +12965,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12819,7 +12978,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -12955,7 +13114,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12967,7 +13126,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12980,7 +13139,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13029,7 +13188,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13041,7 +13200,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13054,7 +13213,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13093,7 +13252,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13105,7 +13264,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13118,7 +13277,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13205,7 +13364,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13217,7 +13376,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13230,7 +13389,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Output) GetTask() string {
@@ -13281,7 +13440,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13293,7 +13452,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13306,7 +13465,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Progress) GetTask() string {
@@ -13367,7 +13526,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13379,7 +13538,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13392,7 +13551,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -13508,7 +13667,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13520,7 +13679,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13533,7 +13692,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -13621,7 +13780,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13633,7 +13792,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13646,7 +13805,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -13702,7 +13861,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13714,7 +13873,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13727,7 +13886,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -13753,7 +13912,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13765,7 +13924,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13778,7 +13937,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -13818,7 +13977,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13830,7 +13989,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13843,7 +14002,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Hello) GetWorker() string {
@@ -13970,7 +14129,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13982,7 +14141,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13995,7 +14154,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14030,7 +14189,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14042,7 +14201,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14055,7 +14214,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14080,7 +14239,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14092,7 +14251,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14105,7 +14264,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 type Location struct {
@@ -14121,7 +14280,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14133,7 +14292,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14146,7 +14305,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Location) GetCluster() string {
@@ -14194,7 +14353,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14206,7 +14365,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14219,7 +14378,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14243,7 +14402,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14255,7 +14414,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14268,7 +14427,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14330,7 +14489,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14342,7 +14501,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14355,7 +14514,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Complete) GetTask() string {
@@ -14541,7 +14700,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14553,7 +14712,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14566,7 +14725,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -14623,7 +14782,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14635,7 +14794,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14648,7 +14807,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Item) GetKey() string {
@@ -14690,7 +14849,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14702,7 +14861,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14715,7 +14874,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -14749,7 +14908,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14761,7 +14920,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14774,7 +14933,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -14823,7 +14982,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14835,7 +14994,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14848,7 +15007,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Executable) GetArch() string {
@@ -14876,7 +15035,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14888,7 +15047,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14901,7 +15060,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -14936,7 +15095,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14948,7 +15107,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14961,7 +15120,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -14997,7 +15156,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15009,7 +15168,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15022,7 +15181,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15063,7 +15222,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15075,7 +15234,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15088,7 +15247,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15116,7 +15275,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15128,7 +15287,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15141,7 +15300,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15177,7 +15336,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15189,7 +15348,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15202,7 +15361,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15243,7 +15402,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15255,7 +15414,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15268,7 +15427,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15299,7 +15458,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15311,7 +15470,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15324,7 +15483,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -15502,7 +15661,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15514,7 +15673,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15527,7 +15686,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -15618,7 +15777,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15630,7 +15789,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15643,7 +15802,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Assign) GetTask() string {
@@ -16004,7 +16163,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16016,7 +16175,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16029,7 +16188,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16086,7 +16245,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16098,7 +16257,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16111,7 +16270,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16146,7 +16305,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16158,7 +16317,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16171,7 +16330,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16200,7 +16359,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16212,7 +16371,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16225,7 +16384,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16256,7 +16415,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16268,7 +16427,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16281,7 +16440,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16321,7 +16480,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16333,7 +16492,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16346,7 +16505,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16395,7 +16554,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16407,7 +16566,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16420,7 +16579,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16449,7 +16608,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16461,7 +16620,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16474,7 +16633,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16510,7 +16669,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16522,7 +16681,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16535,7 +16694,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -16572,7 +16731,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16584,7 +16743,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16597,7 +16756,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -16644,7 +16803,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16656,7 +16815,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16669,7 +16828,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Commit) GetId() string {
@@ -16712,7 +16871,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16724,7 +16883,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16737,7 +16896,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -16788,7 +16947,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16800,7 +16959,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16813,7 +16972,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -16855,7 +17014,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16867,7 +17026,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16880,7 +17039,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -16908,7 +17067,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16920,7 +17079,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16933,7 +17092,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -16966,7 +17125,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16978,7 +17137,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16991,7 +17150,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17050,7 +17209,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17062,7 +17221,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17075,7 +17234,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17129,7 +17288,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17141,7 +17300,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17154,7 +17313,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 type RemoveRequest struct {
@@ -17166,7 +17325,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17178,7 +17337,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17191,7 +17350,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17212,7 +17371,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17224,7 +17383,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17237,7 +17396,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17269,7 +17428,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17281,7 +17440,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17294,7 +17453,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 type TrustReply struct {
@@ -17306,7 +17465,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17318,7 +17477,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17331,7 +17490,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17355,7 +17514,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17367,7 +17526,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17380,7 +17539,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Security) GetMode() string {
@@ -17433,7 +17592,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17445,7 +17604,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17458,7 +17617,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Token) GetId() string {
@@ -17564,7 +17723,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17576,7 +17735,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17589,7 +17748,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -17623,7 +17782,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17635,7 +17794,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17648,7 +17807,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -17667,7 +17826,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17679,7 +17838,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17692,7 +17851,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -17711,7 +17870,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17723,7 +17882,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17736,7 +17895,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -17758,7 +17917,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17770,7 +17929,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17783,7 +17942,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -17810,7 +17969,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17822,7 +17981,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17835,7 +17994,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *RenewToken) GetId() string {
@@ -17855,7 +18014,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17867,7 +18026,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17880,7 +18039,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -17899,7 +18058,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17911,7 +18070,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17924,7 +18083,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -17948,7 +18107,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17960,7 +18119,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17973,7 +18132,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18028,7 +18187,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18040,7 +18199,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18053,7 +18212,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18072,7 +18231,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18084,7 +18243,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18097,7 +18256,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18110,7 +18269,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18122,7 +18281,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18135,7 +18294,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18157,7 +18316,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18169,7 +18328,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18182,7 +18341,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18215,7 +18374,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18227,7 +18386,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18240,7 +18399,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18253,7 +18412,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18265,7 +18424,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18278,7 +18437,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -18297,7 +18456,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x1d\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xde\x1d\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -18319,7 +18478,8 @@ const file_farm_proto_rawDesc = "" +
 	"\fget_activity\x18} \x01(\v2\x14.farm.v1.GetActivityH\x00R\vgetActivity\x126\n" +
 	"\vcount_calls\x18~ \x01(\v2\x13.farm.v1.CountCallsH\x00R\n" +
 	"countCalls\x12)\n" +
-	"\x06detach\x18\x7f \x01(\v2\x0f.farm.v1.DetachH\x00R\x06detach\x12>\n" +
+	"\x06detach\x18\x7f \x01(\v2\x0f.farm.v1.DetachH\x00R\x06detach\x12$\n" +
+	"\x04hear\x18\x98\x11 \x01(\v2\r.farm.v1.HearH\x00R\x04hear\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
 	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
@@ -18487,7 +18647,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\x93\b\n" +
+	" \x01(\tR\rchangedCommon\"\xae\b\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18498,7 +18658,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bpriority\x18\a \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05delay\x18\b \x01(\x03R\x05delay\x12\x12\n" +
 	"\x04wait\x18\t \x01(\bR\x04wait\x12\x1a\n" +
-	"\bdetached\x18i \x01(\bR\bdetached\x12\x14\n" +
+	"\bdetached\x18i \x01(\bR\bdetached\x12\x19\n" +
+	"\aawaited\x18\xd4\a \x01(\bR\aawaited\x12\x14\n" +
 	"\x05needs\x18\n" +
 	" \x03(\tR\x05needs\x12\x14\n" +
 	"\x05queue\x18\v \x01(\tR\x05queue\x12\x10\n" +
@@ -18667,7 +18828,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\atimeout\x18\x02 \x01(\x03R\atimeout\"\x18\n" +
 	"\x06Cancel\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x18\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\",\n" +
+	"\x04Hear\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05order\x18\x02 \x01(\x04R\x05order\"\x18\n" +
 	"\x06Detach\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"K\n" +
 	"\aGetTask\x12\x0e\n" +
@@ -18848,7 +19012,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xc6\x12\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x83\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18888,7 +19052,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x125\n" +
 	"\flarge_result\x18\x9f\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12-\n" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
-	"\x06parent\x18( \x01(\tR\x06parent\x12\x15\n" +
+	"\x06parent\x18( \x01(\tR\x06parent\x12\x17\n" +
+	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\"\n" +
+	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12\x15\n" +
 	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
 	"\n" +
 	"replies_to\x18\x8d\x01 \x01(\tR\trepliesTo\x12\x15\n" +
@@ -19015,21 +19181,22 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"InputRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\"\xeb\x01\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\x84\x02\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\tR\awaiting\x12\x16\n" +
-	"\x06method\x18} \x01(\tR\x06method\x12\x14\n" +
+	"\x06method\x18} \x01(\tR\x06method\x12\x17\n" +
+	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
 	"\x05count\x18\b \x01(\bR\x05count\"L\n" +
 	"\vGetActivity\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vonly_timers\x18\x02 \x01(\bR\n" +
-	"onlyTimers\"\xba\x02\n" +
+	"onlyTimers\"\xe0\x02\n" +
 	"\bActivity\x12\x1e\n" +
 	"\n" +
 	"deployment\x18\x01 \x01(\tR\n" +
@@ -19037,7 +19204,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x12deployment_version\x18\x02 \x01(\x04R\x11deploymentVersion\x12%\n" +
 	"\x06timers\x18\x03 \x03(\v2\r.farm.v1.TaskR\x06timers\x12\x1f\n" +
 	"\vtimer_count\x18\x04 \x01(\x04R\n" +
-	"timerCount\x12-\n" +
+	"timerCount\x12$\n" +
+	"\ropen_requests\x18\xd4\a \x01(\tR\fopenRequests\x12-\n" +
 	"\n" +
 	"unfinished\x18\x05 \x03(\v2\r.farm.v1.TaskR\n" +
 	"unfinished\x12%\n" +
@@ -19058,7 +19226,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
 	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
 	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
-	"\vGetOverview\"\xe3\x04\n" +
+	"\vGetOverview\"\x95\x05\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -19067,7 +19235,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06queues\x18\x05 \x03(\v2\x16.farm.v1.QueueActivityR\x06queues\x121\n" +
 	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
 	"\aunheard\x18i \x01(\v2\x15.farm.v1.FailureGroupR\aunheard\x127\n" +
-	"\vunconfirmed\x18j \x01(\v2\x15.farm.v1.FailureGroupR\vunconfirmed\x12/\n" +
+	"\vunconfirmed\x18j \x01(\v2\x15.farm.v1.FailureGroupR\vunconfirmed\x120\n" +
+	"\aawaited\x18\xd4\a \x01(\v2\x15.farm.v1.FailureGroupR\aawaited\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
 	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
 	"\x0eretrying_tasks\x18\t \x01(\x04R\rretryingTasks\x121\n" +
@@ -19077,7 +19246,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8e\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xf4\x02\n" +
 	"\rQueueActivity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06queued\x18\x02 \x01(\x04R\x06queued\x12\x18\n" +
@@ -19085,18 +19254,23 @@ const file_farm_proto_rawDesc = "" +
 	"\x06parked\x18\x04 \x01(\x04R\x06parked\x12\x16\n" +
 	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x1f\n" +
 	"\voldest_task\x18\x06 \x01(\tR\n" +
-	"oldestTask\x12\x1c\n" +
+	"oldestTask\x12\x1b\n" +
+	"\bsleeping\x18\xd4\a \x01(\x04R\bsleeping\x12\x1e\n" +
+	"\n" +
+	"oldest_due\x18\xd5\a \x01(\x03R\toldestDue\x12'\n" +
+	"\x0foldest_due_task\x18\xd6\a \x01(\tR\roldestDueTask\x12\x1c\n" +
 	"\tsucceeded\x18\a \x03(\rR\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\b \x03(\rR\x06failed\x12\x18\n" +
 	"\aretried\x18\t \x03(\rR\aretried\x12\x16\n" +
 	"\x06paused\x18\n" +
-	" \x01(\bR\x06paused\"\x80\x01\n" +
+	" \x01(\bR\x06paused\"\x99\x01\n" +
 	"\fFailureGroup\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04task\x18\x03 \x01(\tR\x04task\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x03R\x06newest\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\xda\x01\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\x12\x17\n" +
+	"\x06method\x18\xd4\a \x01(\tR\x06method\"\xf3\x01\n" +
 	"\fWaitingGroup\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -19105,7 +19279,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06oldest\x18\x05 \x01(\x03R\x06oldest\x12\x14\n" +
 	"\x05stuck\x18\x06 \x01(\bR\x05stuck\x12\x18\n" +
 	"\ablocked\x18\n" +
-	" \x01(\bR\ablocked\x12\x13\n" +
+	" \x01(\bR\ablocked\x12\x17\n" +
+	"\x06timers\x18\xd4\a \x01(\x04R\x06timers\x12\x13\n" +
 	"\x04held\x18\xb2\t \x01(\bR\x04held\x12\x15\n" +
 	"\x05cause\x18\x9b\r \x01(\tR\x05cause\"\x90\x01\n" +
 	"\fListAttempts\x12\x12\n" +
@@ -19974,7 +20149,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 212)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 213)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -20017,181 +20192,182 @@ var file_farm_proto_goTypes = []any{
 	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
 	(*Wait)(nil),              // 39: farm.v1.Wait
 	(*Cancel)(nil),            // 40: farm.v1.Cancel
-	(*Detach)(nil),            // 41: farm.v1.Detach
-	(*GetTask)(nil),           // 42: farm.v1.GetTask
-	(*ListTasks)(nil),         // 43: farm.v1.ListTasks
-	(*GetKey)(nil),            // 44: farm.v1.GetKey
-	(*SetKey)(nil),            // 45: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 46: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 47: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 48: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 49: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 50: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 51: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 52: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 53: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 54: farm.v1.CheckCode
-	(*Findings)(nil),          // 55: farm.v1.Findings
-	(*Finding)(nil),           // 56: farm.v1.Finding
-	(*OpenJob)(nil),           // 57: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 58: farm.v1.JobSpec
-	(*Here)(nil),              // 59: farm.v1.Here
-	(*FileID)(nil),            // 60: farm.v1.FileID
-	(*SealJob)(nil),           // 61: farm.v1.SealJob
-	(*GetJob)(nil),            // 62: farm.v1.GetJob
-	(*LimitJob)(nil),          // 63: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 64: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 65: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 66: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 67: farm.v1.JobLimits
-	(*Receipt)(nil),           // 68: farm.v1.Receipt
-	(*ListJobs)(nil),          // 69: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 70: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 71: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 72: farm.v1.StopWorker
-	(*Task)(nil),              // 73: farm.v1.Task
-	(*AttemptLog)(nil),        // 74: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 75: farm.v1.TaskError
-	(*Outcome)(nil),           // 76: farm.v1.Outcome
-	(*SlowStep)(nil),          // 77: farm.v1.SlowStep
-	(*InputError)(nil),        // 78: farm.v1.InputError
-	(*FailureList)(nil),       // 79: farm.v1.FailureList
-	(*Failure)(nil),           // 80: farm.v1.Failure
-	(*TaskList)(nil),          // 81: farm.v1.TaskList
-	(*InputRange)(nil),        // 82: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 83: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 84: farm.v1.GetActivity
-	(*Activity)(nil),          // 85: farm.v1.Activity
-	(*CountCalls)(nil),        // 86: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 87: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 88: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 89: farm.v1.GetOverview
-	(*Overview)(nil),          // 90: farm.v1.Overview
-	(*QueueActivity)(nil),     // 91: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 92: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 93: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 94: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 95: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 96: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 97: farm.v1.GetWork
-	(*TaskWork)(nil),          // 98: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 99: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 100: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 101: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 102: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 103: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 104: farm.v1.Variable
-	(*NamespaceList)(nil),     // 105: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 106: farm.v1.Namespace
-	(*History)(nil),           // 107: farm.v1.History
-	(*Version)(nil),           // 108: farm.v1.Version
-	(*ListMessages)(nil),      // 109: farm.v1.ListMessages
-	(*MessageList)(nil),       // 110: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 111: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 112: farm.v1.Declaration
-	(*Job)(nil),               // 113: farm.v1.Job
-	(*JobWorker)(nil),         // 114: farm.v1.JobWorker
-	(*Straggler)(nil),         // 115: farm.v1.Straggler
-	(*JobWait)(nil),           // 116: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 117: farm.v1.RemoveJob
-	(*JobList)(nil),           // 118: farm.v1.JobList
-	(*Status)(nil),            // 119: farm.v1.Status
-	(*Retention)(nil),         // 120: farm.v1.Retention
-	(*QueueRetention)(nil),    // 121: farm.v1.QueueRetention
-	(*Problem)(nil),           // 122: farm.v1.Problem
-	(*LimitUsage)(nil),        // 123: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 124: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 125: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 126: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 127: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 128: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 129: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 130: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 131: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 132: farm.v1.TidyReply
-	(*Mark)(nil),              // 133: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 134: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 135: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 136: farm.v1.WatchRequest
-	(*Event)(nil),             // 137: farm.v1.Event
-	(*Output)(nil),            // 138: farm.v1.Output
-	(*Progress)(nil),          // 139: farm.v1.Progress
-	(*FromWorker)(nil),        // 140: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 141: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 142: farm.v1.CheckpointReply
-	(*Use)(nil),               // 143: farm.v1.Use
-	(*Slots)(nil),             // 144: farm.v1.Slots
-	(*Hello)(nil),             // 145: farm.v1.Hello
-	(*Resources)(nil),         // 146: farm.v1.Resources
-	(*Usage)(nil),             // 147: farm.v1.Usage
-	(*LocateRequest)(nil),     // 148: farm.v1.LocateRequest
-	(*Location)(nil),          // 149: farm.v1.Location
-	(*Piece)(nil),             // 150: farm.v1.Piece
-	(*AttemptRef)(nil),        // 151: farm.v1.AttemptRef
-	(*Complete)(nil),          // 152: farm.v1.Complete
-	(*Condition)(nil),         // 153: farm.v1.Condition
-	(*Item)(nil),              // 154: farm.v1.Item
-	(*Manifest)(nil),          // 155: farm.v1.Manifest
-	(*Attachments)(nil),       // 156: farm.v1.Attachments
-	(*Executable)(nil),        // 157: farm.v1.Executable
-	(*OfferParts)(nil),        // 158: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 159: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 160: farm.v1.PutParts
-	(*PartsKept)(nil),         // 161: farm.v1.PartsKept
-	(*GetParts)(nil),          // 162: farm.v1.GetParts
-	(*PartsFound)(nil),        // 163: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 164: farm.v1.ToWorker
-	(*Instruction)(nil),       // 165: farm.v1.Instruction
-	(*Welcome)(nil),           // 166: farm.v1.Welcome
-	(*Assign)(nil),            // 167: farm.v1.Assign
-	(*Dependency)(nil),        // 168: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 169: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 170: farm.v1.TimerChange
-	(*Misfit)(nil),            // 171: farm.v1.Misfit
-	(*Load)(nil),              // 172: farm.v1.Load
-	(*Shared)(nil),            // 173: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 174: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 175: farm.v1.Stamp
-	(*Access)(nil),            // 176: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 177: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 178: farm.v1.Commit
-	(*ReadVariables)(nil),     // 179: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 180: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 181: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 182: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 183: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 184: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 185: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 186: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 187: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 188: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 189: farm.v1.TrustReply
-	(*Security)(nil),          // 190: farm.v1.Security
-	(*Token)(nil),             // 191: farm.v1.Token
-	(*CreateToken)(nil),       // 192: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 193: farm.v1.ListTokens
-	(*TokenList)(nil),         // 194: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 195: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 196: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 197: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 198: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 199: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 200: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 201: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 202: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 203: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 204: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 205: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 206: farm.v1.BackupData
-	nil,                       // 207: farm.v1.Work.ArgsEntry
-	nil,                       // 208: farm.v1.Work.FilesEntry
-	nil,                       // 209: farm.v1.Submit.ResourcesEntry
-	nil,                       // 210: farm.v1.JobSpec.FilesEntry
-	nil,                       // 211: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 212: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 213: farm.v1.Overview.TasksEntry
-	nil,                       // 214: farm.v1.TaskWork.FilesEntry
-	nil,                       // 215: farm.v1.Resources.CountedEntry
+	(*Hear)(nil),              // 41: farm.v1.Hear
+	(*Detach)(nil),            // 42: farm.v1.Detach
+	(*GetTask)(nil),           // 43: farm.v1.GetTask
+	(*ListTasks)(nil),         // 44: farm.v1.ListTasks
+	(*GetKey)(nil),            // 45: farm.v1.GetKey
+	(*SetKey)(nil),            // 46: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 47: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 48: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 49: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 50: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 51: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 52: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 53: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 54: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 55: farm.v1.CheckCode
+	(*Findings)(nil),          // 56: farm.v1.Findings
+	(*Finding)(nil),           // 57: farm.v1.Finding
+	(*OpenJob)(nil),           // 58: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 59: farm.v1.JobSpec
+	(*Here)(nil),              // 60: farm.v1.Here
+	(*FileID)(nil),            // 61: farm.v1.FileID
+	(*SealJob)(nil),           // 62: farm.v1.SealJob
+	(*GetJob)(nil),            // 63: farm.v1.GetJob
+	(*LimitJob)(nil),          // 64: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 65: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 66: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 67: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 68: farm.v1.JobLimits
+	(*Receipt)(nil),           // 69: farm.v1.Receipt
+	(*ListJobs)(nil),          // 70: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 71: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 72: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 73: farm.v1.StopWorker
+	(*Task)(nil),              // 74: farm.v1.Task
+	(*AttemptLog)(nil),        // 75: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 76: farm.v1.TaskError
+	(*Outcome)(nil),           // 77: farm.v1.Outcome
+	(*SlowStep)(nil),          // 78: farm.v1.SlowStep
+	(*InputError)(nil),        // 79: farm.v1.InputError
+	(*FailureList)(nil),       // 80: farm.v1.FailureList
+	(*Failure)(nil),           // 81: farm.v1.Failure
+	(*TaskList)(nil),          // 82: farm.v1.TaskList
+	(*InputRange)(nil),        // 83: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 84: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 85: farm.v1.GetActivity
+	(*Activity)(nil),          // 86: farm.v1.Activity
+	(*CountCalls)(nil),        // 87: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 88: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 89: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 90: farm.v1.GetOverview
+	(*Overview)(nil),          // 91: farm.v1.Overview
+	(*QueueActivity)(nil),     // 92: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 93: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 94: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 95: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 96: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 97: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 98: farm.v1.GetWork
+	(*TaskWork)(nil),          // 99: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 100: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 101: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 102: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 103: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 104: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 105: farm.v1.Variable
+	(*NamespaceList)(nil),     // 106: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 107: farm.v1.Namespace
+	(*History)(nil),           // 108: farm.v1.History
+	(*Version)(nil),           // 109: farm.v1.Version
+	(*ListMessages)(nil),      // 110: farm.v1.ListMessages
+	(*MessageList)(nil),       // 111: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 112: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 113: farm.v1.Declaration
+	(*Job)(nil),               // 114: farm.v1.Job
+	(*JobWorker)(nil),         // 115: farm.v1.JobWorker
+	(*Straggler)(nil),         // 116: farm.v1.Straggler
+	(*JobWait)(nil),           // 117: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 118: farm.v1.RemoveJob
+	(*JobList)(nil),           // 119: farm.v1.JobList
+	(*Status)(nil),            // 120: farm.v1.Status
+	(*Retention)(nil),         // 121: farm.v1.Retention
+	(*QueueRetention)(nil),    // 122: farm.v1.QueueRetention
+	(*Problem)(nil),           // 123: farm.v1.Problem
+	(*LimitUsage)(nil),        // 124: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 125: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 126: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 127: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 128: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 129: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 130: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 131: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 132: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 133: farm.v1.TidyReply
+	(*Mark)(nil),              // 134: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 135: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 136: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 137: farm.v1.WatchRequest
+	(*Event)(nil),             // 138: farm.v1.Event
+	(*Output)(nil),            // 139: farm.v1.Output
+	(*Progress)(nil),          // 140: farm.v1.Progress
+	(*FromWorker)(nil),        // 141: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 142: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 143: farm.v1.CheckpointReply
+	(*Use)(nil),               // 144: farm.v1.Use
+	(*Slots)(nil),             // 145: farm.v1.Slots
+	(*Hello)(nil),             // 146: farm.v1.Hello
+	(*Resources)(nil),         // 147: farm.v1.Resources
+	(*Usage)(nil),             // 148: farm.v1.Usage
+	(*LocateRequest)(nil),     // 149: farm.v1.LocateRequest
+	(*Location)(nil),          // 150: farm.v1.Location
+	(*Piece)(nil),             // 151: farm.v1.Piece
+	(*AttemptRef)(nil),        // 152: farm.v1.AttemptRef
+	(*Complete)(nil),          // 153: farm.v1.Complete
+	(*Condition)(nil),         // 154: farm.v1.Condition
+	(*Item)(nil),              // 155: farm.v1.Item
+	(*Manifest)(nil),          // 156: farm.v1.Manifest
+	(*Attachments)(nil),       // 157: farm.v1.Attachments
+	(*Executable)(nil),        // 158: farm.v1.Executable
+	(*OfferParts)(nil),        // 159: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 160: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 161: farm.v1.PutParts
+	(*PartsKept)(nil),         // 162: farm.v1.PartsKept
+	(*GetParts)(nil),          // 163: farm.v1.GetParts
+	(*PartsFound)(nil),        // 164: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 165: farm.v1.ToWorker
+	(*Instruction)(nil),       // 166: farm.v1.Instruction
+	(*Welcome)(nil),           // 167: farm.v1.Welcome
+	(*Assign)(nil),            // 168: farm.v1.Assign
+	(*Dependency)(nil),        // 169: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 170: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 171: farm.v1.TimerChange
+	(*Misfit)(nil),            // 172: farm.v1.Misfit
+	(*Load)(nil),              // 173: farm.v1.Load
+	(*Shared)(nil),            // 174: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 175: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 176: farm.v1.Stamp
+	(*Access)(nil),            // 177: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 178: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 179: farm.v1.Commit
+	(*ReadVariables)(nil),     // 180: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 181: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 182: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 183: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 184: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 185: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 186: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 187: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 188: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 189: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 190: farm.v1.TrustReply
+	(*Security)(nil),          // 191: farm.v1.Security
+	(*Token)(nil),             // 192: farm.v1.Token
+	(*CreateToken)(nil),       // 193: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 194: farm.v1.ListTokens
+	(*TokenList)(nil),         // 195: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 196: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 197: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 198: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 199: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 200: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 201: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 202: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 203: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 204: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 205: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 206: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 207: farm.v1.BackupData
+	nil,                       // 208: farm.v1.Work.ArgsEntry
+	nil,                       // 209: farm.v1.Work.FilesEntry
+	nil,                       // 210: farm.v1.Submit.ResourcesEntry
+	nil,                       // 211: farm.v1.JobSpec.FilesEntry
+	nil,                       // 212: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 213: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 214: farm.v1.Overview.TasksEntry
+	nil,                       // 215: farm.v1.TaskWork.FilesEntry
+	nil,                       // 216: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -20199,337 +20375,339 @@ var file_farm_proto_depIdxs = []int32{
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
 	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
 	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	42,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	43,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	83,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	89,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	94,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	97,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	99,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	84,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	86,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	41,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	103, // 15: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	109, // 16: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	44,  // 17: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	45,  // 18: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	46,  // 19: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	47,  // 20: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	48,  // 21: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	49,  // 22: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	50,  // 23: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	51,  // 24: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	52,  // 25: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	53,  // 26: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	179, // 27: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	178, // 28: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	54,  // 29: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	57,  // 30: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	61,  // 31: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	62,  // 32: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	64,  // 33: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	63,  // 34: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	117, // 35: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	68,  // 36: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	69,  // 37: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	65,  // 38: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	66,  // 39: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	70,  // 40: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	33,  // 41: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	34,  // 42: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 43: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 44: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 45: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 46: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 47: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 48: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	28,  // 49: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	29,  // 50: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	26,  // 51: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	30,  // 52: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	31,  // 53: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	71,  // 54: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	72,  // 55: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 56: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	192, // 57: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	193, // 58: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	195, // 59: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	197, // 60: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	196, // 61: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	198, // 62: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	201, // 63: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	202, // 64: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	203, // 65: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	204, // 66: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	124, // 67: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 68: farm.v1.Reply.error:type_name -> farm.v1.Error
-	73,  // 69: farm.v1.Reply.task:type_name -> farm.v1.Task
-	81,  // 70: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	90,  // 71: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	95,  // 72: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	98,  // 73: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	100, // 74: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	85,  // 75: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	87,  // 76: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	110, // 77: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	104, // 78: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	180, // 79: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	105, // 80: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	106, // 81: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	107, // 82: farm.v1.Reply.history:type_name -> farm.v1.History
-	55,  // 83: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	113, // 84: farm.v1.Reply.job:type_name -> farm.v1.Job
-	118, // 85: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	79,  // 86: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	68,  // 87: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	119, // 88: farm.v1.Reply.status:type_name -> farm.v1.Status
-	36,  // 89: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 90: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 91: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 92: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	27,  // 93: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	134, // 94: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 95: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	190, // 96: farm.v1.Reply.security:type_name -> farm.v1.Security
-	194, // 97: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	199, // 98: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 99: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 100: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	207, // 101: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	45,  // 102: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	208, // 103: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	82,  // 104: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 105: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 106: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 107: farm.v1.Submit.work:type_name -> farm.v1.Work
-	32,  // 108: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	209, // 109: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	156, // 110: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 111: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 112: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 113: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 114: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 115: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 116: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 117: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	25,  // 118: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	24,  // 119: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 120: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	28,  // 121: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	35,  // 122: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	35,  // 123: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	37,  // 124: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	35,  // 125: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	35,  // 126: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	38,  // 127: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	155, // 128: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	154, // 129: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	56,  // 130: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	58,  // 131: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	210, // 132: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	156, // 133: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	211, // 134: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	59,  // 135: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	60,  // 136: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	60,  // 137: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	75,  // 138: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	78,  // 139: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	78,  // 140: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	155, // 141: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	155, // 142: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	139, // 143: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	74,  // 144: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 145: farm.v1.Task.options:type_name -> farm.v1.Submit
-	155, // 146: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	212, // 147: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 148: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 149: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	77,  // 150: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	75,  // 151: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	147, // 152: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	75,  // 153: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	78,  // 154: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	78,  // 155: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	155, // 156: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 157: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	77,  // 158: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	75,  // 159: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	80,  // 160: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	75,  // 161: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	73,  // 162: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	82,  // 163: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	43,  // 164: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	73,  // 165: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	73,  // 166: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	73,  // 167: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	73,  // 168: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	88,  // 169: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	213, // 170: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	91,  // 171: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	92,  // 172: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	92,  // 173: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	92,  // 174: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	93,  // 175: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	92,  // 176: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	115, // 177: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	96,  // 178: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	147, // 179: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 180: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	214, // 181: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	156, // 182: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	101, // 183: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	102, // 184: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	155, // 185: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	106, // 186: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	111, // 187: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	112, // 188: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	154, // 189: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	108, // 190: farm.v1.History.versions:type_name -> farm.v1.Version
-	73,  // 191: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	58,  // 192: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	67,  // 193: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	116, // 194: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	115, // 195: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	114, // 196: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	113, // 197: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	125, // 198: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	134, // 199: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 200: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	190, // 201: farm.v1.Status.security:type_name -> farm.v1.Security
-	122, // 202: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	120, // 203: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	121, // 204: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	133, // 205: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	182, // 206: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	123, // 207: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	126, // 208: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	146, // 209: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	146, // 210: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	135, // 211: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	138, // 212: farm.v1.Event.output:type_name -> farm.v1.Output
-	139, // 213: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	73,  // 214: farm.v1.Event.task:type_name -> farm.v1.Task
-	145, // 215: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	152, // 216: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	151, // 217: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	151, // 218: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	138, // 219: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	139, // 220: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	144, // 221: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	141, // 222: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	143, // 223: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	155, // 224: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 225: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	155, // 226: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	151, // 227: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	151, // 228: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	146, // 229: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	215, // 230: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 231: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	154, // 232: farm.v1.Complete.put:type_name -> farm.v1.Item
-	76,  // 233: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 234: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	170, // 235: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	171, // 236: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	176, // 237: farm.v1.Complete.access:type_name -> farm.v1.Access
-	153, // 238: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	155, // 239: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	147, // 240: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	155, // 241: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	155, // 242: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	157, // 243: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	155, // 244: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	155, // 245: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	155, // 246: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	155, // 247: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	155, // 248: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 249: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 250: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 251: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	165, // 252: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	166, // 253: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	167, // 254: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	151, // 255: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	151, // 256: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	151, // 257: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	151, // 258: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	142, // 259: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	166, // 260: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	58,  // 261: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	172, // 262: farm.v1.Assign.load:type_name -> farm.v1.Load
-	173, // 263: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	155, // 264: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	168, // 265: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	169, // 266: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	146, // 267: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	156, // 268: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	155, // 269: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	154, // 270: farm.v1.Load.items:type_name -> farm.v1.Item
-	174, // 271: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	151, // 272: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	175, // 273: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	154, // 274: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	175, // 275: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	177, // 276: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	45,  // 277: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	154, // 278: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	176, // 279: farm.v1.Commit.access:type_name -> farm.v1.Access
-	44,  // 280: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	175, // 281: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	175, // 282: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	181, // 283: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	104, // 284: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 285: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	182, // 286: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	182, // 287: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 288: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	191, // 289: farm.v1.Security.token:type_name -> farm.v1.Token
-	191, // 290: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	191, // 291: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	200, // 292: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 293: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 294: farm.v1.Farm.One:input_type -> farm.v1.Call
-	136, // 295: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	205, // 296: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	140, // 297: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	148, // 298: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	150, // 299: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	158, // 300: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	160, // 301: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	162, // 302: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	127, // 303: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	162, // 304: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	129, // 305: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	131, // 306: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	183, // 307: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	184, // 308: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	186, // 309: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	185, // 310: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	188, // 311: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 312: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 313: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	137, // 314: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	206, // 315: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	164, // 316: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	149, // 317: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	150, // 318: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	159, // 319: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	161, // 320: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	163, // 321: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	128, // 322: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	163, // 323: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	130, // 324: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	132, // 325: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	125, // 326: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	187, // 327: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	187, // 328: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	187, // 329: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	189, // 330: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	312, // [312:331] is the sub-list for method output_type
-	293, // [293:312] is the sub-list for method input_type
-	293, // [293:293] is the sub-list for extension type_name
-	293, // [293:293] is the sub-list for extension extendee
-	0,   // [0:293] is the sub-list for field type_name
+	43,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	44,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	84,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	90,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	95,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	98,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	100, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	85,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	87,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	42,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	41,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	104, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	110, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	45,  // 18: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	46,  // 19: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	47,  // 20: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	48,  // 21: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	49,  // 22: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	50,  // 23: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	51,  // 24: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	52,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	53,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	54,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	180, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	179, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	55,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	58,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	62,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	63,  // 33: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	65,  // 34: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	64,  // 35: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	118, // 36: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	69,  // 37: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	70,  // 38: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	66,  // 39: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	67,  // 40: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	71,  // 41: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	33,  // 42: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	34,  // 43: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	13,  // 44: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	14,  // 45: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	20,  // 46: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	21,  // 47: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	22,  // 48: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	23,  // 49: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	28,  // 50: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	29,  // 51: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	26,  // 52: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	30,  // 53: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	31,  // 54: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	72,  // 55: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	73,  // 56: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 57: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	193, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	194, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	196, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	198, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	197, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	199, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	202, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	203, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	204, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	205, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	125, // 68: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 69: farm.v1.Reply.error:type_name -> farm.v1.Error
+	74,  // 70: farm.v1.Reply.task:type_name -> farm.v1.Task
+	82,  // 71: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	91,  // 72: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	96,  // 73: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	99,  // 74: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	101, // 75: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	86,  // 76: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	88,  // 77: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	111, // 78: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	105, // 79: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	181, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	106, // 81: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	107, // 82: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	108, // 83: farm.v1.Reply.history:type_name -> farm.v1.History
+	56,  // 84: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	114, // 85: farm.v1.Reply.job:type_name -> farm.v1.Job
+	119, // 86: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	80,  // 87: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	69,  // 88: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	120, // 89: farm.v1.Reply.status:type_name -> farm.v1.Status
+	36,  // 90: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 91: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 92: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 93: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	27,  // 94: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	135, // 95: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 96: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	191, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
+	195, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	200, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 100: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 101: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	208, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	46,  // 103: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	209, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	83,  // 105: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 106: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 107: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 108: farm.v1.Submit.work:type_name -> farm.v1.Work
+	32,  // 109: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	210, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	157, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 112: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 113: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 114: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 115: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 116: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 117: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 118: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	25,  // 119: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	24,  // 120: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 121: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	28,  // 122: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	35,  // 123: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	35,  // 124: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	37,  // 125: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	35,  // 126: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	35,  // 127: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	38,  // 128: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	156, // 129: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	155, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	57,  // 131: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	59,  // 132: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	211, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	157, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	212, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	60,  // 136: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	61,  // 137: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	61,  // 138: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	76,  // 139: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	79,  // 140: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	79,  // 141: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	156, // 142: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	156, // 143: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	140, // 144: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	75,  // 145: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 146: farm.v1.Task.options:type_name -> farm.v1.Submit
+	156, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	213, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 149: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 150: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	78,  // 151: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	76,  // 152: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	148, // 153: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	76,  // 154: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	79,  // 155: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	79,  // 156: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	156, // 157: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 158: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	78,  // 159: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	76,  // 160: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	81,  // 161: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	76,  // 162: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	74,  // 163: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	83,  // 164: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	44,  // 165: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	74,  // 166: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	74,  // 167: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	74,  // 168: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	74,  // 169: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	89,  // 170: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	214, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	92,  // 172: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	93,  // 173: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	93,  // 175: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	93,  // 176: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	94,  // 177: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	93,  // 178: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	116, // 179: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	97,  // 180: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	148, // 181: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 182: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	215, // 183: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	157, // 184: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	102, // 185: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	103, // 186: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	156, // 187: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	107, // 188: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	112, // 189: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	113, // 190: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	155, // 191: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	109, // 192: farm.v1.History.versions:type_name -> farm.v1.Version
+	74,  // 193: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	59,  // 194: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	68,  // 195: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	117, // 196: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	116, // 197: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	115, // 198: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	114, // 199: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	126, // 200: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	135, // 201: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 202: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	191, // 203: farm.v1.Status.security:type_name -> farm.v1.Security
+	123, // 204: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	121, // 205: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	122, // 206: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	134, // 207: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	183, // 208: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	124, // 209: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	127, // 210: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	147, // 211: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	147, // 212: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	136, // 213: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	139, // 214: farm.v1.Event.output:type_name -> farm.v1.Output
+	140, // 215: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	74,  // 216: farm.v1.Event.task:type_name -> farm.v1.Task
+	146, // 217: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	153, // 218: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	152, // 219: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	152, // 220: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	139, // 221: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	140, // 222: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	145, // 223: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	142, // 224: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	144, // 225: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	156, // 226: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 227: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	156, // 228: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	152, // 229: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	152, // 230: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	147, // 231: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	216, // 232: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 233: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	155, // 234: farm.v1.Complete.put:type_name -> farm.v1.Item
+	77,  // 235: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 236: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	171, // 237: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	172, // 238: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	177, // 239: farm.v1.Complete.access:type_name -> farm.v1.Access
+	154, // 240: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	156, // 241: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	148, // 242: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	156, // 243: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	156, // 244: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	158, // 245: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	156, // 246: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	156, // 247: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	156, // 248: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	156, // 249: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	156, // 250: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 251: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 252: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 253: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	166, // 254: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	167, // 255: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	168, // 256: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	152, // 257: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	152, // 258: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	152, // 259: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	152, // 260: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	143, // 261: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	167, // 262: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	59,  // 263: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	173, // 264: farm.v1.Assign.load:type_name -> farm.v1.Load
+	174, // 265: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	156, // 266: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	169, // 267: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	170, // 268: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	147, // 269: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	157, // 270: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	156, // 271: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	155, // 272: farm.v1.Load.items:type_name -> farm.v1.Item
+	175, // 273: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	152, // 274: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	176, // 275: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	155, // 276: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	176, // 277: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	178, // 278: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	46,  // 279: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	155, // 280: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	177, // 281: farm.v1.Commit.access:type_name -> farm.v1.Access
+	45,  // 282: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	176, // 283: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	176, // 284: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	182, // 285: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	105, // 286: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 287: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	183, // 288: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	183, // 289: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 290: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	192, // 291: farm.v1.Security.token:type_name -> farm.v1.Token
+	192, // 292: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	192, // 293: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	201, // 294: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 295: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 296: farm.v1.Farm.One:input_type -> farm.v1.Call
+	137, // 297: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	206, // 298: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	141, // 299: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	149, // 300: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	151, // 301: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	159, // 302: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	161, // 303: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	163, // 304: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	128, // 305: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	163, // 306: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	130, // 307: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	132, // 308: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	184, // 309: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	185, // 310: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	187, // 311: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	186, // 312: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	189, // 313: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 314: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 315: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	138, // 316: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	207, // 317: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	165, // 318: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	150, // 319: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	151, // 320: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	160, // 321: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	162, // 322: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	164, // 323: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	129, // 324: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	164, // 325: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	131, // 326: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	133, // 327: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	126, // 328: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	188, // 329: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	188, // 330: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	188, // 331: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	190, // 332: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	314, // [314:333] is the sub-list for method output_type
+	295, // [295:314] is the sub-list for method input_type
+	295, // [295:295] is the sub-list for extension type_name
+	295, // [295:295] is the sub-list for extension extendee
+	0,   // [0:295] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20551,6 +20729,7 @@ func file_farm_proto_init() {
 		(*Call_GetActivity)(nil),
 		(*Call_CountCalls)(nil),
 		(*Call_Detach)(nil),
+		(*Call_Hear)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
 		(*Call_Get)(nil),
@@ -20639,16 +20818,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[55].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[59].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[109].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[133].OneofWrappers = []any{
+	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[110].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[134].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[161].OneofWrappers = []any{
+	file_farm_proto_msgTypes[162].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -20660,14 +20839,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[179].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[180].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   212,
+			NumMessages:   213,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

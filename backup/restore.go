@@ -122,7 +122,7 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 
 // ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks
 // the whole backup in a temporary folder. The error is tasks.ErrNotFound if the namespace is missing.
-// The content has no timers, so ReadNamespace logs a warning that names those in the backup.
+// The content has no timers and open requests, so ReadNamespace logs a warning that names those in the backup.
 func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
@@ -140,6 +140,7 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 				c = &tasks.Contents{Version: n.Version, Items: map[string][]byte{}}
 				s.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
 				remarkOnTimers(ctx, s, name)
+				remarkOnRequests(ctx, s, name)
 			}
 		})
 		return m.Close()
@@ -161,7 +162,17 @@ func remarkOnTimers(ctx context.Context, s *scheduler.State, name string) {
 		due := time.Unix(0, max(t.NotBefore, s.Clock)+s.Shift)
 		titles = append(titles, kinds.TimerTitle(t.ID, t.Method())+" for "+due.UTC().Format(time.RFC3339))
 	}
-	text := fmt.Sprintf("timers are not restored, and in the backup %s has %s", name, kinds.TimerList(len(timers), titles))
+	warn(ctx, fmt.Sprintf("timers are not restored, and in the backup %s has %s", name, kinds.TimerList(len(timers), titles)))
+}
+
+// remarkOnRequests names the requests for whose replies the restored content may wait.
+func remarkOnRequests(ctx context.Context, s *scheduler.State, name string) {
+	if list := kinds.RequestList(s.OpenRequests(name, func(*scheduler.TaskRecord) bool { return true })); list != "" {
+		warn(ctx, fmt.Sprintf("replies are not restored, and in the backup %s waits for %s", name, list))
+	}
+}
+
+func warn(ctx context.Context, text string) {
 	if !remark.Tell(ctx, text) {
 		slog.Warn("farm: " + text)
 	}

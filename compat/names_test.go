@@ -27,7 +27,7 @@ const notForUsers = "It is not meant for users."
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
 	"the nodes record and show why a task exists, and who knows of its failure": {
-		"scheduler.Hear", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
+		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
 	},
 }
 

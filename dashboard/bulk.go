@@ -1,7 +1,9 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -9,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/work/source"
 	"farm/tasks"
 )
 
@@ -95,6 +98,7 @@ func (r *bulkRequest) command() string {
 type confirmData struct {
 	bulkRequest
 	Count           *tasks.MatchCount
+	Timers          int    // of objects, among the queued tasks
 	Rough           bool   // the count can be some seconds old
 	Start, Continue string // addresses
 }
@@ -119,6 +123,9 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 			return nil, err
 		}
 	}
+	if d.Timers, err = queuedTimers(ctx, v.client, r.filter); err != nil {
+		return nil, err
+	}
 	d.Count.Tasks += before.Tasks
 	d.Count.Examined += before.Examined
 	d.Start = address(r.at("change-start"), "expected", d.Count.Tasks)
@@ -126,6 +133,22 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 		d.Continue = address(r.at("confirm"), "counted", v.counts.add(*d.Count))
 	}
 	return &screen{Title: r.Verb.Label + " tasks", Command: r.command(), Data: d}, nil
+}
+
+// queuedTimers counts the timers of objects that a filter of queued tasks selects.
+func queuedTimers(ctx context.Context, c *tasks.Client, f tasks.Filter) (int, error) {
+	f.Source = cmp.Or(f.Source, source.Timer.String())
+	if f.State != tasks.Queued || f.Source != source.Timer.String() {
+		return 0, nil
+	}
+	n, err := c.Count(ctx, f, "")
+	switch {
+	case errors.Is(err, tasks.ErrInvalid): // lower feature levels lack this filter
+		return 0, nil
+	case err != nil:
+		return 0, err
+	}
+	return n.Tasks, nil
 }
 
 // recount corrects the number of queued tasks with a search, because Count can miss the newest.

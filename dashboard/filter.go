@@ -22,7 +22,7 @@ var filterFields = []filterField{
 	{Name: "error", Label: "Error text"}, {Name: "queue", Label: "Queue"}, {Name: "handler", Label: "Handler"},
 	{Name: "since", Label: "Since", Example: "2h"}, {Name: "until", Label: "Until", Example: "2026-01-31T12:00:00Z"},
 	{Name: "ns", Label: "Namespace", Example: "a,b or c* or c{0..3}"}, {Name: "method", Label: "Method", Example: "Account.Pay"},
-	{Name: "job", Label: "Job"}, {Name: "key", Label: "Key"},
+	{Name: "source", Label: "Source", Example: "timer"}, {Name: "job", Label: "Job"}, {Name: "key", Label: "Key"},
 	{Name: "label", Label: "Labels", Example: "gpu=yes,zone=eu"}, {Name: "cause", Label: "Cause", Example: "timeout"},
 	{Name: "waiting", Label: "Waits for"}, {Name: "worker", Label: "Worker"}, {Name: "parent", Label: "Parent task"}, {Name: "by", Label: "Token"},
 }
@@ -78,7 +78,7 @@ func (f filterForm) flags() (flags []string) {
 func (f filterForm) parse(now time.Time) (filter tasks.Filter, err error) {
 	filter = tasks.Filter{
 		State: tasks.State(f["state"]), ErrorText: f["error"], Queue: f["queue"], Handler: f["handler"], Method: f["method"], Namespace: f["ns"], Job: f["job"],
-		Key: f["key"], Cause: f["cause"], Waiting: f["waiting"], Worker: f["worker"], Parent: f["parent"], By: f["by"],
+		Key: f["key"], Cause: f["cause"], Waiting: f["waiting"], Worker: f["worker"], Parent: f["parent"], By: f["by"], Source: f["source"],
 	}
 	if filter.State != "" && !slices.Contains(taskStates, filter.State) {
 		return filter, fmt.Errorf("%w: %.40q is not a state of a task", tasks.ErrInvalid, filter.State)

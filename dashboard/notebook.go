@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/work/awaited"
 	"farm/tasks"
 )
 
@@ -110,7 +111,7 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
 	}
 	v.removeOldTypos(ctx, t.Namespace)
-	cell, err := v.client.Submit(ctx, t)
+	cell, err := v.client.Submit(awaited.Context(ctx), t)
 	if err != nil {
 		return next, "", err
 	}

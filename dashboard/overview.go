@@ -25,6 +25,20 @@ type overviewData struct {
 
 type queueRow struct{ *tasks.QueueActivity }
 
+// Backlog returns the number of queued tasks whose start time has come.
+func (q queueRow) Backlog() int { return q.Queued - q.Sleeping }
+
+// Sleeping returns the number of tasks that wait for their start time.
+func (d *overviewData) Sleeping() (n uint64) {
+	for i := range d.Summary.Queues {
+		n += uint64(d.Summary.Queues[i].Sleeping)
+	}
+	return n
+}
+
+// Backlog returns the number of all other queued tasks.
+func (d *overviewData) Backlog() uint64 { return d.Summary.Tasks.Queued - d.Sleeping() }
+
 // sparkline is a small bar chart in a viewBox of 120 by 20.
 type sparkline struct {
 	Path  string
@@ -79,7 +93,7 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 		queues[i] = queueRow{&d.Summary.Queues[i]}
 	}
 	if len(queues) > PageRows { // a short list keeps its order, which is easier to read
-		slices.SortStableFunc(queues, func(a, b queueRow) int { return cmp.Compare(b.Queued+b.Parked, a.Queued+a.Parked) })
+		slices.SortStableFunc(queues, func(a, b queueRow) int { return cmp.Compare(b.Backlog()+b.Parked, a.Backlog()+a.Parked) })
 	}
 	d.Queues, err = pageOf(v, "./", queues)
 	return s, err

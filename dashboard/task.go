@@ -205,8 +205,9 @@ func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
 }
 
 func retryTask(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.Retry(ctx, v.arg("id"))
-	return address("task", "id", v.arg("id")), "The task runs again.", err
+	done = "The task runs again."
+	_, err = v.client.Retry(withRemarks(ctx, &done), v.arg("id"))
+	return address("task", "id", v.arg("id")), done, err
 }
 
 func cancelTask(ctx context.Context, v *visit) (next, done string, err error) {

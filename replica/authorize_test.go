@@ -109,7 +109,7 @@ var permitted = map[string]string{
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
 	"read call run work worker admin": "Parts/Get",
 	"call run work worker admin":      "Parts/Offer Parts/Put",
-	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job retry_task drop_task
+	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job hear retry_task drop_task
 		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment`,
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",

@@ -306,6 +306,14 @@ const (
 	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
 	// its failure. See task_source.go.
 	recordedSources = 9
+	// keptStarts is the level from which a retry keeps the start time of an object's timer. See task_retry.go.
+	keptStarts = 9
+	// wantedFailures is the level from which a failed named timer or reply stays while its object wants it. See task_ties.go.
+	wantedFailures = 9
+	// reportedRequests is the level from which removals, restores and forks name open requests. See namespace_requests.go.
+	reportedRequests = 9
+	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
+	sparedTimers = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -168,7 +168,10 @@ func (s *State) memoryForCommand(c Command) Result {
 
 // lackOfMemory returns the refusal for a token.
 func (s *State) lackOfMemory(token string) Result {
-	const remedy = "wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory"
+	remedy := "wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory"
+	if s.Level >= sparedTimers {
+		remedy = "wait until tasks have ended, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
+	}
 	limit := s.memory.limit
 	if s.Level < ownBacklogs {
 		return noRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+remedy, limit.Bytes>>20, limit.Node)

@@ -73,7 +73,7 @@ func (s *State) sketch(c *Submit, parent *TaskRecord) *TaskRecord {
 // rejoinsBacklog is joinsBacklog for a finished task that would run again.
 func (s *State) rejoinsBacklog(id string) bool {
 	t := s.Task(id) // a copy
-	t.NotBefore = 0
+	t.NotBefore = s.startOfRetry(t)
 	if t.callsMethod() {
 		t.Options.deployment = s.DeploymentOf(t.Namespace)
 	}

@@ -67,7 +67,7 @@ func (s *State) pendingIn(namespace string, isWanted func(*TaskRecord) bool) []*
 	return list
 }
 
-// TimerRemark returns what a task that has removed, restored or forked a namespace says about timers, or "".
+// TimerRemark returns what a task that has removed, restored or forked a namespace says about timers and open requests, or "".
 func (t *TaskRecord) TimerRemark() string {
 	if t.Options == nil || t.Options.timerRemark == nil {
 		return ""
@@ -161,6 +161,7 @@ func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	if timers := s.Timers(n.Name); len(timers) > 0 {
 		t.addRemark("the removal of %s has cancelled %s", n.Name, s.timerList(t, timers))
 	}
+	s.remarkOnEndedRequests(t, n.Name)
 	s.ties().clear(n.Name)                                                      // their live tasks are among its own messages
 	s.cancelCalls(note{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
 	s.clearNamespace(n)

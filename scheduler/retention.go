@@ -185,6 +185,8 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	switch {
 	case forJob > at.now:
 		r.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
+	case l.kind == listedParked && r.keptForObject(r.task(l.id), at):
+		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + wantedExtension, size: l.size})
 	case at.level >= OrderedFolds && r.needed(l.id, at), l.kind == listedLarge && r.keptForReply(r.task(l.id)):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})
 	case l.kind == listedParked || l.isLarge():
@@ -276,6 +278,10 @@ const neededExtension = 60 * second
 // task is still needed, it extends the period and returns false.
 func (r *retentionStore) expireSoonest(at moment) bool {
 	k := r.kept.byExpiry[0]
+	if r.keptForObject(r.task(k.id), at) {
+		r.kept.extend(k, max(k.until, at.now)+wantedExtension)
+		return false
+	}
 	if r.needed(k.id, at) || r.keptForReply(r.task(k.id)) {
 		r.kept.extend(k, max(k.until, at.now)+neededExtension)
 		return false

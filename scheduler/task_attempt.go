@@ -151,6 +151,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.countDiscarded(t, c.Discarded)
 		if c.Removes {
 			s.remarkOnRemoval(t, t.Namespace)
+			s.remarkOnEndedRequests(t, t.Namespace)
 		}
 		s.finish(t, Succeeded, c.Outcome)
 		if c.Removes {

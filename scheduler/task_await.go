@@ -49,7 +49,7 @@ func (s *State) detach(c *Detach) Result {
 // hear leaves a retried task unheard: whoever waits for it is repairing it, and may need a second try.
 func (s *State) hear(c *Hear) Result {
 	t := s.Task(c.ID)
-	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard {
+	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard || !t.Source().NeedsHearing() {
 		return Result{Code: Duplicate}
 	}
 	if wasRetried := t.timing().request != nil; wasRetried || t.facts.source == 0 {

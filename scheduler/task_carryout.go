@@ -21,6 +21,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		var c Delta
 		c, r = s.namespaces.plan(n, t, s.Level)
 		if r.Code == OK {
+			s.remarkOnRequests(t)
 			s.change(n, t.ID, &c)
 			s.remarkOnContent(t)
 		}

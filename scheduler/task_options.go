@@ -3,7 +3,6 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/chunk"
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
 )
@@ -45,27 +44,7 @@ type TaskOptions struct {
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
 
-	singledOut     bool            // the task runs alone until it loses a worker again, see settleLoss
-	released       bool            // the task no longer holds Attached
-	outsiders      outsiders       // see access_outsiders.go
-	caller         callerTraits    // see task_answer.go
-	standing       standing        // see transaction_held.go
-	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
-	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
-	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
-	messageIndex   int32           // index in State.messages; not stored
-	origin         string          // see task_origin.go
-	files          *chunk.Manifest // see OutputFiles
-	ranVersion     uint64          // see RanVersion
-	sentFrom       string          // see SentFrom
-	timerRemark    *string         // see TimerRemark; a pointer takes less memory
-	setbacks       *setbacks       // nil unless attempts of the live task have failed
-	resumable      *resumable      // see worker_return.go
-	race           *race           // see task_second.go
-	tie            *tie            // see task_ties.go
-	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
-	confined       *confinement    // see access_confinement.go
-	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
+	runState
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -221,8 +200,6 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Unique = readUnique(r)
 	case optSharing:
 		o.Sharing = readSharing(r)
-	case optStanding:
-		o.standing = standing(r.Byte())
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
 	case optTrace:
@@ -242,89 +219,12 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 			return wire.ErrCorrupt
 		}
 		o.Fingerprint.Terms = readReuseTerms(r)
-	case optCaller:
-		o.caller = callerTraits(r.Byte())
-	case optOutsiders:
-		o.outsiders = outsiders(r.Byte())
-	case optConfined:
-		o.confined = readConfinement(r)
-	case optDuplicates:
-		o.duplicates = new(readStrings(r))
-	case optRace:
-		o.race = readRace(r)
-	case optSingledOut:
-		o.singledOut = true
-	case optReleased:
-		o.released = true
-	case optFiles:
-		o.files = new(chunk.ReadManifest(r))
-	case optSetbacks:
-		o.setbacks = readSetbacks(r)
-	case optResumable:
-		o.resumable = readResumable(r)
 	default:
-		if !o.setFurther(tag, r) {
+		if !o.runState.set(tag, r) && !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
 		}
 	}
 	return r.Done()
-}
-
-// writeOfMessage writes the options that describe a message or a timer.
-func (o *TaskOptions) writeOfMessage(w *optionWriter) {
-	if o.ownMessage {
-		w.put(optOwnMessage, nil)
-	}
-	if o.startsLate {
-		w.put(optStartsLate, nil)
-	}
-	if o.origin != "" {
-		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
-	}
-	if o.expiredMessage {
-		w.put(optExpired, nil)
-	}
-	if o.tie != nil {
-		w.put(optTie, o.tie.append(w.room[:0]))
-	}
-}
-
-// writeForPeople writes the options that only explain a task.
-func (o *TaskOptions) writeForPeople(w *optionWriter) {
-	if o.ranVersion != 0 {
-		w.put(optRanVersion, wire.AppendUint(w.room[:0], o.ranVersion))
-	}
-	if o.sentFrom != "" {
-		w.put(optSentFrom, wire.AppendString(w.room[:0], o.sentFrom))
-	}
-	if o.timerRemark != nil {
-		w.put(optTimerRemark, wire.AppendString(w.room[:0], *o.timerRemark))
-	}
-}
-
-// setFurther decodes an option of writeOfMessage, writeForPeople or Timing, and reports whether it knows the tag.
-func (o *TaskOptions) setFurther(tag uint64, r *wire.Reader) bool {
-	switch tag {
-	case optOwnMessage:
-		o.ownMessage = true
-	case optStartsLate:
-		o.startsLate = true
-	case optOrigin:
-		o.origin = r.String()
-	case optExpired:
-		o.expiredMessage = true
-	case optTie:
-		o.tie = readTie(r)
-	case optRanVersion:
-		o.ranVersion = r.Uint()
-	case optSentFrom:
-		o.sentFrom = r.String()
-	case optTimerRemark:
-		o.timerRemark = new(r.String())
-	default:
-		return o.Timing.set(tag, r)
-	}
-	return true
 }
 
 // None reports whether no option is set.
@@ -334,15 +234,10 @@ func (o *TaskOptions) None() bool {
 		return true
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
 		return false
-	case o.ranVersion != 0, o.sentFrom != "", o.timerRemark != nil:
-		return false
-	case o.FailAfterLosses != 0: // only such a task can be singled out
-		return false
-	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage, o.startsLate, o.origin != "", o.expiredMessage:
+	case o.FailAfterLosses != 0, o.Attached != nil, o.Fingerprint != nil, !o.runState.none():
 		return false
 	}
-	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
-		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil && o.resumable == nil && o.Fingerprint == nil
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
 }
 
 func (o *TaskOptions) append(b []byte) []byte {

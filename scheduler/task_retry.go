@@ -81,7 +81,8 @@ func (s *State) retry(c *Retry) Result {
 	t.inheritSetback(t, s.Level)
 	s.noteStarter(t)
 	s.widenConfinement(t)
-	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
+	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
+	t.NotBefore = s.startOfRetry(t)
 	t.LargeResult = nil
 	if t.Options != nil {
 		t.Options.cutShort, t.Options.needed = cutShort{}, 0
@@ -96,6 +97,16 @@ func (s *State) retry(c *Retry) Result {
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
 	return Result{Code: OK, Order: t.Order}
+}
+
+// startOfRetry returns the NotBefore of a finished task that becomes live again. After the first
+// attempt that field has only the end of a backoff.
+func (s *State) startOfRetry(t *TaskRecord) int64 {
+	isEarly := t.Attempt == 0 && t.NotBefore > s.Clock
+	if s.Level >= keptStarts && isEarly && t.Source().KeepsStart() {
+		return t.NotBefore
+	}
+	return 0
 }
 
 // endWait lets a blocked task run again although nothing has changed.

@@ -148,6 +148,7 @@ func (l tieRecords) clear(namespace string) bool {
 
 // endTies ends the named timers and the replies of a namespace that a task removes.
 func (s *State) endTies(namespace string, remover *TaskRecord) {
+	s.remarkOnEndedRequests(remover, namespace)
 	if !s.ties().clear(namespace) {
 		return
 	}
@@ -176,4 +177,20 @@ func (s *State) tieAllowsRetry(t *TaskRecord) Result {
 		return refuse(Conflict, "task %s is the reply to task %s: retry or remove that task first", t.ID, x.request)
 	}
 	return Result{Code: OK}
+}
+
+// wantedExtension is the extension of the retention period for keptForObject. A repair can take
+// months, so it is much longer than neededExtension.
+const wantedExtension = 3600 * second
+
+// keptForObject reports whether a finished task is a failed named timer or reply that its object still
+// wants, or the request of such a reply. Without the task the object would wait for ever, and unseen.
+func (r *retentionStore) keptForObject(t *TaskRecord, at moment) bool {
+	if at.level < wantedFailures {
+		return false
+	}
+	if r.keptForReply(t) {
+		t = r.task(t.tie().reply)
+	}
+	return t != nil && t.State == Failed && tieRecords{r.rec}.holds(t)
 }

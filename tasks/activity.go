@@ -28,6 +28,8 @@ type NamespaceActivity struct {
 	// to a caller. The newest comes first.
 	Failed   []*Info
 	Indexing bool // see TaskPage
+
+	openRequests string // for remarks
 }
 
 // IsObject reports whether the namespace has a deployment, or whether one of its listed tasks calls a method.
@@ -58,7 +60,7 @@ func (n *Namespace) activity(ctx context.Context, q *api.GetActivity) (*Namespac
 	}
 	a := r.GetActivity()
 	return &NamespaceActivity{Deployment: a.GetDeployment(), DeploymentVersion: a.GetDeploymentVersion(), Indexing: a.GetIndexing(),
-		Timers: infos(a.GetTimers()), TimerCount: int(a.GetTimerCount()),
+		Timers: infos(a.GetTimers()), TimerCount: int(a.GetTimerCount()), openRequests: a.GetOpenRequests(),
 		Unfinished: infos(a.GetUnfinished()), Latest: infos(a.GetLatest()), Failed: infos(a.GetFailed())}, nil
 }
 
@@ -70,7 +72,7 @@ func (a *NamespaceActivity) timerList() string {
 	return kinds.TimerList(a.TimerCount, titles)
 }
 
-// timersForRemark returns the timers after a request that has succeeded. An error must not look like the failure of that request.
+// timersForRemark returns the timers and open requests after a request that has succeeded. An error must not look like the failure of that request.
 func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
 	if err == nil {
@@ -83,13 +85,21 @@ func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
 }
 
 func (n *Namespace) remarkOnExport(ctx context.Context) {
-	if a := n.timersForRemark(ctx); a.TimerCount > 0 {
+	a := n.timersForRemark(ctx)
+	if a.openRequests != "" {
+		tellOrWarn(ctx, "the export lacks the replies for %s, which has %s", n.name, a.openRequests)
+	}
+	if a.TimerCount > 0 {
 		tellOrWarn(ctx, "the export lacks the timers of %s, which has %s", n.name, a.timerList())
 	}
 }
 
 func (n *Namespace) remarkOnImport(ctx context.Context) {
-	switch a := n.timersForRemark(ctx); {
+	a := n.timersForRemark(ctx)
+	if a.openRequests != "" {
+		tellOrWarn(ctx, "the new content of %s still gets the replies to %s", n.name, a.openRequests)
+	}
+	switch {
 	case a.TimerCount > 0:
 		tellOrWarn(ctx, "the new content brings no timers, but %s still has %s", n.name, a.timerList())
 	case a.Deployment != "":

@@ -2,14 +2,17 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"farm/api"
 	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
+	"farm/internal/work/source"
 )
 
 // These values for Filter.State select a part of the failed tasks, and are never the state of a task. Neither selects a
@@ -17,8 +20,8 @@ import (
 const (
 	// Unheard selects the failed tasks for which Info.Heard is false, such as messages and timers. Use it for RetryAll.
 	Unheard State = "unheard"
-	// Unconfirmed selects the failed calls of deployed methods that are problems of the farm although Info.Heard is
-	// true: their callers did not wait, or they broke off, for example with a panic.
+	// Unconfirmed selects the failed tasks that are problems of the farm although Info.Heard is true: tasks for
+	// which a client has waited, and calls of deployed methods that were detached or broke off.
 	Unconfirmed State = "unconfirmed"
 )
 
@@ -71,18 +74,26 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 		selected := len(list)
 		list = slices.DeleteFunc(list, func(t parkedTask) bool { return t.final }) // the farm would refuse each of them
 		counts.Final += selected - len(list)
-		heard := map[string]bool{}
+		heard, early := map[string]bool{}, map[string]source.Source{}
 		for _, t := range list {
 			if t.heard {
 				heard[t.id] = true
 			}
+			if t.early {
+				early[t.id] = t.source
+			}
 		}
+		var retriedEarly []source.Source
 		c.changeTasks(ctx, "retry", dependenciesFirst(list), func(id string, err error) bool {
 			if err == nil && heard[id] {
 				counts.Repeated++
 			}
+			if from, isEarly := early[id]; err == nil && isEarly {
+				retriedEarly = append(retriedEarly, from)
+			}
 			return yield(id, err)
 		})
+		c.remarkOnEarlyRetries(ctx, retriedEarly)
 	}
 }
 
@@ -103,7 +114,31 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 	return nil
 }
 
-// noteDetached marks the call of a method in a request that does not wait, unless an interface of farm will wait for it.
+// noteDetached says in a request that does not wait whether an interface of farm will wait for the task.
 func noteDetached(ctx context.Context, msg *api.Submit) {
-	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !awaited.In(ctx)
+	msg.Awaited = awaited.In(ctx)
+	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
+}
+
+// hearTimeout limits the time for which noteHeard delays a result.
+const hearTimeout = 5 * time.Second
+
+// noteHeard tells the farm that this client has got a failure which the farm takes for unheard. One
+// task of a job says nothing about the others, so they all keep what their map has said.
+func (c *Client) noteHeard(ctx context.Context, t *api.Task) {
+	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
+	if !isUnheard || t.GetJob() != "" || !source.Named(t.GetSource()).NeedsHearing() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, hearTimeout)
+	defer cancel()
+	known, err := c.conn.SeemsToHave(ctx, feature.Sources)
+	if known {
+		var r *api.Reply
+		r, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_Hear{Hear: &api.Hear{Id: t.Id, Order: t.Order}}}, false)
+		t.Heard = r.GetTask().GetHeard()
+	}
+	if err != nil && !errors.Is(err, ErrDenied) { // a token that only reads cannot repeat the work
+		tellOrWarn(ctx, "the farm may still list this failure as unheard, and advise a retry: %v", err)
+	}
 }

@@ -195,6 +195,9 @@ func (a *Attempt) Result(ctx context.Context, id string, v any) error {
 	if !i.State.Final() {
 		return fmt.Errorf("result of %s: %w: the task is %s", id, ErrConflict, i.State)
 	}
+	if err := i.Err(); err != nil { // Wait would count this look as a client that has heard the failure
+		return err
+	}
 	if i, err = a.live.client.Wait(ctx, id); err != nil { // Wait also fetches a large result
 		return err
 	}

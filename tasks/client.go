@@ -297,6 +297,7 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 // awaitFinal returns the final Info of a task. It waits if the task has not ended.
 func (c *Client) awaitFinal(ctx context.Context, t *api.Task) (*Info, error) {
 	if State(t.GetState()).Final() {
+		c.noteHeard(ctx, t) // an earlier submission can have created the task
 		return c.finalResult(ctx, t)
 	}
 	return c.Wait(ctx, t.GetId())
@@ -314,12 +315,13 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 }
 
 // Wait waits until a task has ended. If the task failed or was cancelled, the error is a
-// *TaskError, and Wait returns the Info as well.
+// *TaskError, and Wait returns the Info as well. The failure of a client's task is then no longer Unheard.
 func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 	t, err := c.farm.WaitTask(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+	c.noteHeard(ctx, t)
 	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()

@@ -37,6 +37,7 @@ type Filter struct {
 	ErrorText string // text in their error or in Info.Causes, in any case
 	Waiting   string // WaitingGroup.Reason of queued tasks
 	Method    string // method that they call, such as Account.Deposit; ErrInvalid below feature level 8
+	Source    string // as in Info, such as "timer"; ErrInvalid below feature level 9
 	// Since and Until limit the end of finished tasks, and the submission of others. Until is
 	// exclusive.
 	Since, Until time.Time
@@ -48,6 +49,9 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 		return nil, err
 	}
 	if err := c.checkMethodFilter(ctx, f.Method); err != nil {
+		return nil, err
+	}
+	if err := c.checkSourceFilter(ctx, f.Source); err != nil {
 		return nil, err
 	}
 	o := taskopts.Values{Labels: f.Labels}
@@ -66,5 +70,5 @@ func (f *Filter) needsIndex() bool {
 	if f.State.isPartOfFailed() {
 		return true
 	}
-	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
+	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method, f.Source) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
 }

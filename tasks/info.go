@@ -376,8 +376,11 @@ type Info struct {
 	// command. The results that the job has reused can then be out of date. It is usually empty.
 	ChangedFile string
 
-	// Heard reports that the task is a failed or cancelled call of a deployed method, and that its caller may know
-	// that. A retry would then do what the caller takes for refused.
+	// Source says why the task exists: client, call, delayed, schedule, job, subtask, message, timer, request or
+	// reply. Later versions can add sources. It is empty if the leader runs release 0.8 or an earlier one.
+	Source string
+	// Heard reports that the task has failed or is cancelled, and that its client may know that. A retry would
+	// then do what the client takes for refused.
 	Heard bool
 	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the unique key.
 	Duplicate bool
@@ -440,7 +443,7 @@ func newInfo(t *api.Task) *Info {
 	}
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
-	i.Heard = t.GetHeard()
+	i.Source, i.Heard = t.GetSource(), t.GetHeard()
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()

@@ -41,6 +41,11 @@ type QueueActivity struct {
 	// Succeeded and Failed count the tasks that ended in each of 60 intervals, the oldest first.
 	// Retried counts the failed attempts that did not end their task.
 	Succeeded, Failed, Retried []int
+	// Sleeping counts the queued tasks that wait for their start time, such as timers. They are no backlog.
+	// OldestDue and OldestDueTask are like Oldest and OldestTask without them.
+	Sleeping      int
+	OldestDue     time.Time
+	OldestDueTask string
 }
 
 // FailureGroup describes the failed tasks that have the same cause.
@@ -52,6 +57,7 @@ type FailureGroup struct {
 	Task    string    // ID of the newest task
 	Newest  time.Time // end of that task
 	Message string    // cause of that task with its numbers and quoted text
+	Method  string    // method that this task calls, or empty
 }
 
 // WaitingGroup describes the queued tasks of one queue that wait for the same reason.
@@ -78,16 +84,20 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 		Tasks:         TaskCounts{count(Queued), count(Running), count(Succeeded), count(Failed), count(Cancelled)},
 		OtherFailures: int(count(Failed)), OtherWaiting: int(count(Queued))}
 	for _, q := range v.GetQueues() {
+		if q.Sleeping == 0 { // older leaders send only these
+			q.OldestDue, q.OldestDueTask = q.Oldest, q.OldestTask
+		}
 		o.Queues = append(o.Queues, QueueActivity{Name: q.Name, Paused: q.Paused, Queued: int(q.Queued), Running: int(q.Running), Parked: int(q.Parked),
+			Sleeping: int(q.Sleeping), OldestDue: unixTime(q.OldestDue), OldestDueTask: q.OldestDueTask,
 			Oldest: unixTime(q.Oldest), OldestTask: q.OldestTask, Succeeded: newSeries(q.Succeeded), Failed: newSeries(q.Failed), Retried: newSeries(q.Retried)})
 	}
 	for _, g := range v.GetFailures() {
-		o.Failures = append(o.Failures, FailureGroup{g.Cause, int(g.Count), g.Task, unixTime(g.Newest), g.Message})
+		o.Failures = append(o.Failures, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Newest: unixTime(g.Newest), Message: g.Message, Method: g.Method})
 		o.OtherFailures -= int(g.Count)
 	}
 	o.RetryingTasks = int(v.GetRetryingTasks())
 	for _, g := range v.GetRetrying() {
-		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message})
+		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message, Method: g.Method})
 	}
 	for _, g := range v.GetWaiting() {
 		o.Waiting = append(o.Waiting, WaitingGroup{Reason: g.Reason, Queue: g.Queue, Count: int(g.Count), Task: g.Task, Oldest: unixTime(g.Oldest),

@@ -7,14 +7,18 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"farm/api"
+	"farm/internal/work/remark"
+	"farm/internal/work/source"
 	"farm/tasks/internal/conn"
 )
 
 // Retry runs a failed or cancelled task again, under the same ID. Its attempts keep counting, and
 // it has all its Retries again. It goes to the end of its queue. A deadline from Within starts
-// again; a Deadline in the past no longer applies.
+// again; a Deadline in the past no longer applies. From feature level 9, the timer of an object keeps a
+// start time that has not come yet. Other delayed tasks run at once.
 //
 // If an unfinished task waits for its next attempt after a failure or a snooze, Retry ends that wait and
 // changes nothing else. That needs feature level 5. From level 7 it also ends each wait for a change of a namespace.
@@ -23,9 +27,17 @@ import (
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
+	var before *api.Task
+	if remark.Wanted(ctx) {
+		before, _ = c.farm.TaskWithOptions(ctx, id) // the retry reports an error better
+	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
+	}
+	if isEarly(before) && r.GetTask().GetNotBefore() != before.UnusedStart {
+		start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
+		remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", id, start))
 	}
 	return newInfo(r.GetTask()), nil
 }
@@ -42,7 +54,7 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 
 // RetryAll retries all failed tasks that match the filter or, if its State is Cancelled, all
 // cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall. The State Unheard
-// also leaves out the calls of other tokens, whose callers may have acted on the failure.
+// also leaves out all other tasks whose clients may have acted on the failure.
 //
 //	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", State: tasks.Unheard}) { … }
 //
@@ -81,43 +93,52 @@ func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error]
 // the running ones last, so that no queued task starts in place of a cancelled one.
 func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		ids, err := c.unfinished(ctx, f)
+		ids, sources, err := c.unfinished(ctx, f)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		c.changeTasks(ctx, "cancel", ids, yield)
+		timers := 0
+		c.changeTasks(ctx, "cancel", ids, func(id string, err error) bool {
+			if err == nil && sources[id] == source.Timer {
+				timers++
+			}
+			return yield(id, err)
+		})
+		if timers > 0 {
+			remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", timers))
+		}
 	}
 }
 
-// unfinished returns the IDs of the unfinished tasks that match a filter. It lists queued tasks
+// unfinished returns the IDs and sources of the unfinished tasks that match a filter. It lists queued tasks
 // before running ones, so it also finds tasks that start meanwhile.
-func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, err error) {
+func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, sources map[string]source.Source, err error) {
 	states := []State{Queued, Running}
 	switch f.State {
 	case "":
 	case Queued, Running, Retrying:
 		states = []State{f.State}
 	default:
-		return nil, fmt.Errorf("%w: only queued and running tasks can be cancelled, not %s ones", ErrInvalid, f.State)
+		return nil, nil, fmt.Errorf("%w: only queued and running tasks can be cancelled, not %s ones", ErrInvalid, f.State)
 	}
-	seen := map[string]bool{}
+	sources = map[string]source.Source{}
 	f.Limit = 0
 	for _, f.State = range states {
 		before := len(ids)
 		err := c.list(ctx, f, true, func(t *api.Task) bool {
-			if !seen[t.GetId()] {
-				seen[t.GetId()] = true
+			if _, seen := sources[t.GetId()]; !seen {
+				sources[t.GetId()] = source.Named(t.GetSource())
 				ids = append(ids, t.GetId())
 			}
 			return true
 		})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		slices.Reverse(ids[before:])
 	}
-	return ids, nil
+	return ids, sources, nil
 }
 
 // dropParked removes all parked tasks that match a filter.
@@ -210,6 +231,8 @@ type parkedTask struct {
 	order        uint64
 	after        []string
 	heard, final bool // see RetriedAnswers
+	early        bool // see isEarly
+	source       source.Source
 }
 
 // parked returns the parked tasks that match a filter, the oldest first.
@@ -220,7 +243,8 @@ func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
 	}
 	var list []parkedTask
 	err := c.list(ctx, f, true, func(t *api.Task) bool {
-		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(), heard: t.GetHeard(), final: t.GetFinalAnswer()})
+		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(),
+			heard: t.GetHeard(), final: t.GetFinalAnswer(), early: isEarly(t), source: source.Named(t.GetSource())})
 		return true
 	})
 	slices.Reverse(list)

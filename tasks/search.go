@@ -80,7 +80,7 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 		return nil, err
 	}
 	list.From, list.Limit, list.Brief = cursor, wireLimit(f.Limit), mode != searchWhole
-	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method,
+	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method, Source: f.Source,
 		Worker: f.Worker, Cause: f.Cause, Text: f.ErrorText, Waiting: f.Waiting, Since: wireBound(f.Since), Until: wireBound(f.Until)}
 	found, err := c.askIndex(ctx, q)
 	if f.State == Unheard && errors.Is(err, ErrInvalid) { // an older leader refuses this state; any other refusal will recur

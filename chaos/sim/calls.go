@@ -33,6 +33,8 @@ type expectedCall struct {
 	isFront   bool
 	isTimer   bool
 	isOld     bool          // it was sent below objectsLevel
+	hasSource bool          // it was sent at sourcesLevel
+	awaited   bool          // farm knows that its client has waited
 	name      string        // of a named timer
 	request   *expectedTask // of a reply
 	reply     *expectedTask // of a request
@@ -71,6 +73,7 @@ func (k *expectedTask) endedBadly() bool {
 func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
 	k := c.tasks[x.ID]
 	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0, isOld: c.state.Level < objectsLevel}
+	k.call.hasSource, k.call.awaited = c.state.Level >= sourcesLevel, x.Awaited
 	c.calls = append(c.calls, k)
 	return k.call
 }
@@ -102,6 +105,8 @@ func (c *checker) followOperator(cmd scheduler.Command, r scheduler.Result) {
 		if k := c.findCall(x.ID); k != nil && k.final == 0 {
 			c.detached[k.id] = true
 		}
+	case *scheduler.Hear:
+		c.followHearing(x.ID)
 	case *scheduler.Cancel:
 		if k := c.findCall(x.ID); ok && k != nil {
 			k.call.stopped = true
@@ -240,17 +245,14 @@ func (c *checker) callEnded(k *expectedTask, t *scheduler.TaskRecord) {
 	if !k.endedBadly() {
 		return
 	}
-	hasCaller := call.sender == "" && !call.isTimer
-	wantFinal := call.isFront || call.replied
-	isDeclinedRequest := call.reply != nil && call.declined && k.final == scheduler.Failed
-	wantHeard := wantFinal || hasCaller || isDeclinedRequest
+	wantHeard, wantFinal := k.isHeard(), call.isFront || call.replied
 	heard, final := t.Heard()
 	call.saysFinal = final
 	isRight := heard == wantHeard && final == wantFinal
 	if !isRight && !call.isTied() { // a removal ends after its tied calls, so checkCancellations checks these
 		c.w.fail("answer", "call %s has heard=%t and final=%t, want %t and %t", k.id, heard, final, wantHeard, wantFinal)
 	}
-	callerHasError := hasCaller && call.declined && !c.detached[k.id]
+	callerHasError := k.hasCaller() && call.declined && !c.detached[k.id]
 	wantParked := !callerHasError && !call.replied
 	if k.final == scheduler.Failed && t.Answered() == wantParked {
 		c.w.fail("answer", "call %s has parked=%t, want %t: %q", k.id, !t.Answered(), wantParked, t.Causes)
@@ -264,6 +266,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 	if !removes && by.kind != scheduler.Restore {
 		return
 	}
+	c.checkRequestsNamed(by, t.TimerRemark())
 	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0 && c.state.Level >= objectsLevel
 	var left []string
 	for _, k := range c.calls {

@@ -222,7 +222,7 @@ func (c *checker) taskRetried(id string) {
 			c.w.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, h.task.id, u.Key)
 		}
 	}
-	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", 0, 0, 0, false
+	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", c.dueAfterRetry(k), 0, 0, false
 	k.retries++
 	c.lastNumber++
 	k.number = c.lastNumber
@@ -239,7 +239,7 @@ func (c *checker) taskRetried(id string) {
 			k.after[x] = dependency.final
 		}
 	}
-	if k.mayStart() {
+	if k.mayStart() && k.due <= c.clock {
 		c.lastPosition++
 		k.position = c.lastPosition
 	}

@@ -39,13 +39,16 @@ const (
 
 // Operations of the operator.
 const (
-	opForce    = "force"
-	opCancel   = "cancel"
-	opDetach   = "detach" // as a caller does who stops waiting
-	opRetry    = "retry"
-	opRetryAll = "retry-all" // retries each failed or cancelled call, as a selection does
-	opRemove   = "remove"
-	opDropAll  = "drop-all" // of doSubmit: like opDrop, and cancels the timers
+	opForce     = "force"
+	opCancel    = "cancel"
+	opDetach    = "detach" // as a caller does who stops waiting
+	opRetry     = "retry"
+	opRetryAll  = "retry-all" // retries each failed or cancelled call, as a selection does
+	opCancelAll = "cancel-all"
+	opHear      = "hear"   // as a client does who waits for a failed call
+	opAdvice    = "advice" // see advisedCommands
+	opRemove    = "remove"
+	opDropAll   = "drop-all" // of doSubmit: like opDrop, and cancels the timers
 )
 
 // objects has the namespaces of orders and seats. The last one has no deployment until a pattern is widened.
@@ -85,6 +88,7 @@ func drawObjects(seed uint64) *Plan {
 		}
 		d.addFaultAt(at, oneOf(d, troubles...))
 	}
+	d.addAdvice()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }
@@ -113,6 +117,7 @@ func (d *planner) addCall(at time.Duration, namespace string) {
 		e.Who = byDetached
 	case 6, 7:
 		e.For = time.Duration(1+d.below(3000)) * time.Millisecond
+		e.Who = chosenBy(e.ID, "", byDetached)
 	case 8:
 		e.Arg = typeOf(oneOf(d, objects...))
 	case 9:
@@ -123,6 +128,8 @@ func (d *planner) addCall(at time.Duration, namespace string) {
 		if d.plan.Offers {
 			e.Asks = oneOf(d, asks...)
 		}
+	case 13:
+		e.ID += likeScheduled + "1"
 	}
 	d.add(e)
 }
@@ -216,6 +223,7 @@ func (w *world) callCommand(e *Event) *scheduler.Submit {
 	}
 	c.Retries, c.Delay = uint32(e.Try), int64(e.For)
 	c.Options.Timing, c.Options.Requires = e.timingOf(), e.requirements()
+	c.Awaited = e.Who != byDetached && w.checker.state.Level >= sourcesLevel
 	if e.Who == byDetached {
 		w.checker.state.SetDetached(c)
 		w.checker.detached[e.ID] = w.checker.state.Level >= objectsLevel
@@ -265,7 +273,11 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 	for _, k := range w.checker.calls {
 		switch endedBadly := k.endedBadly(); {
 		case e.ID != "" && e.ID != k.id:
-		case e.Op == opCancel && k.final == 0:
+		case e.Op == opAdvice:
+			list = append(list, w.checker.advisedCommands(k, e)...)
+		case e.Op == opHear && k.final == scheduler.Failed && k.call.isTimer && k.call.hasSource:
+			list = append(list, &scheduler.Hear{ID: k.id, Order: w.checker.state.Task(k.id).Order})
+		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0:
 			list = append(list, &scheduler.Cancel{ID: k.id})
 		case e.Op == opDetach && k.final == 0 && w.checker.state.Level >= objectsLevel:
 			list = append(list, &scheduler.Detach{ID: k.id})
@@ -277,7 +289,8 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 			list = append(list, &scheduler.PurgeTask{ID: k.id})
 		}
 	}
-	if e.Op == opRetryAll || len(list) == 0 {
+	appliesToAll := e.Op == opRetryAll || e.Op == opCancelAll || e.Op == opAdvice
+	if appliesToAll || len(list) == 0 {
 		return list
 	}
 	return []scheduler.Command{list[uint64(e.N)%uint64(len(list))]}

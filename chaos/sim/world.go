@@ -384,6 +384,7 @@ func (w *world) finish() {
 	}
 	w.checker.compareNodes()
 	w.replay()
+	w.checker.checkWeeksLater()
 }
 
 // replay applies the whole log to a new state machine in one batch. The result must equal the

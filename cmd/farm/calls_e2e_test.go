@@ -107,6 +107,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"final answers", tillShop.finalAnswers}, {"leaving callers", tillShop.leavingCallers}, {"role call", tillShop.roleCall},
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
+		{"sources", tillShop.sources},
 		{"other version", tillShop.otherVersion},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(tillShop{T: t, dir: s.dir, nodes: s.nodes, client: s.client}) })

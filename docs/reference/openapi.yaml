@@ -34,6 +34,7 @@ paths:
         - {name: job, in: query, schema: {type: string}}
         - {name: handler, in: query, schema: {type: string}}
         - {name: method, in: query, schema: {type: string}}
+        - {name: source, in: query, schema: {type: string}}
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
       responses:
@@ -616,6 +617,7 @@ components:
         parent: {type: string, description: "task that submitted it; none if a client did"}
         timer: {type: string, description: "name of a named timer"}
         replies_to: {type: string, description: "for a reply: its request"}
+        source: {type: string, description: "why it exists, such as client, schedule, timer or reply"}
         reply: {type: string, description: "for a request: its reply"}
         imports: {type: array, items: {type: string}, description: "namespaces that it uses besides its own"}
         rerun_by: {type: string, description: "namespace that caused its newest rerun"}

@@ -65,6 +65,8 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: getWork(op.GetWork.Task, c.By)}
 	case *api.Call_Cancel:
 		return Change(&scheduler.Cancel{ID: op.Cancel.Id}, ShowTask(op.Cancel.Id))
+	case *api.Call_Hear:
+		return hear(op.Hear)
 	case *api.Call_Detach:
 		return detach(op.Detach.GetId())
 	case *api.Call_RetryTask:

@@ -24,6 +24,10 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
 	v.Heard, v.FinalAnswer = t.Heard()
+	v.Source = t.Source().String()
+	if t.State.Final() && t.Attempt == 0 {
+		v.UnusedStart = t.NotBefore
+	}
 	v.Cpu, v.PeakMemory = usageFigures(t.Usage)
 	var o api.Outcome
 	if err := bulk.Unmarshal(t.Outcome, &o); err != nil {

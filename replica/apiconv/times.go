@@ -84,7 +84,7 @@ func (by timeShift) move(times ...*int64) {
 
 func (by timeShift) moveTask(t *api.Task) {
 	before := deadlineText(t.Deadline)
-	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline, &t.CheckpointSaved)
+	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.UnusedStart, &t.Deadline, &t.CheckpointSaved)
 	if t.Error != nil {
 		t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
 	}
@@ -93,12 +93,12 @@ func (by timeShift) moveTask(t *api.Task) {
 func (by timeShift) moveOverview(o *api.Overview) {
 	by.move(&o.Time, &o.Start)
 	for _, q := range o.Queues {
-		by.move(&q.Oldest)
+		by.move(&q.Oldest, &q.OldestDue)
 	}
 	for _, g := range slices.Concat(o.Failures, o.Retrying) {
 		by.move(&g.Newest)
 	}
-	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed} {
+	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed, o.Awaited} {
 		if g != nil {
 			by.move(&g.Newest)
 		}

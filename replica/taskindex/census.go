@@ -89,7 +89,7 @@ func (r *reader) renewCensus() *census {
 		r.step(func(s *scheduler.State) {
 			reasons := s.WaitReasons()
 			after, more = s.LiveFrom(after, stepTasks, func(t *scheduler.TaskRecord) bool {
-				if r.skipsTimers && isTimer(t, s.Clock) {
+				if r.skipsTimers && sleeps(t, s.Clock) {
 					c.partial = true
 					return true
 				}
@@ -108,8 +108,8 @@ func (r *reader) renewCensus() *census {
 	return c
 }
 
-// isTimer reports whether a task waits for the time of its first attempt.
-func isTimer(t *scheduler.TaskRecord, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
+// sleeps reports whether a task waits for the time of its first attempt.
+func sleeps(t *scheduler.TaskRecord, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
 
 func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
 	traits := traitsOf(t, wait)

@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
+	"farm/internal/work/source"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )
@@ -18,7 +19,8 @@ type traits struct {
 	cause    string // of a failed or retrying task, see generalize
 	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
 	answered bool   // the error of the failed or retrying task is no problem, see scheduler.TaskRecord.Answered
-	hearing  hearing
+	source   source.Source
+	hearing  source.Hearing
 	pooled   bool // the scope lacks the names of the namespaces, see pool.go
 	wait     scheduler.WaitReason
 }
@@ -43,7 +45,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 	if t.State == scheduler.Failed || x.retrying {
 		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
 	}
-	x.hearing = hearingOf(t)
+	x.source, x.hearing = t.Source(), t.Hearing()
 	if x.answered { // its texts would use up the classes
 		x.cause = kinds.ReturnedError
 	}
@@ -51,7 +53,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 }
 
 func (x *traits) appendKey(b []byte) []byte {
-	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.hearing)), x.troubled)
+	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing)), x.troubled)
 	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/group"
+	"farm/internal/work/source"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -24,7 +25,8 @@ type filter struct {
 	namespaces   *group.Filter
 	state        scheduler.TaskState
 	retrying     bool
-	hearing      hearing
+	hearing      source.Hearing
+	hasSource    func(source.Source) bool
 	skipsTimers  bool
 	otherThan    scheduler.TaskState
 	cause        string // a kind, or the cause of a group
@@ -49,6 +51,12 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 		scope: scheduler.Scope{By: l.GetBy(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
 	if line := firstLine(q.Cause); line != f.cause {
 		f.details = line
+	}
+	if err := source.CheckFilter(q.Source); err != nil {
+		return nil, err
+	}
+	if q.Source != "" {
+		f.hasSource = func(s source.Source) bool { return s.String() == q.Source }
 	}
 	f.retrying = l.GetState() == "retrying"
 	f.hearing = hearings[l.GetState()]
@@ -98,7 +106,7 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 	switch {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
-	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state:
+	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state, f.hasSource != nil && !f.hasSource(x.source):
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false

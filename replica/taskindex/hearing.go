@@ -2,42 +2,36 @@ package taskindex
 
 import (
 	"farm/api"
+	"farm/internal/work/source"
 	"farm/scheduler"
 )
 
-// hearing divides the failed tasks that are problems into two parts. It is 0 for all other tasks.
-type hearing uint8
+// hearings has the parts of the failed tasks that a search takes as its state.
+var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}
 
-const (
-	unheard     hearing = iota + 1 // no caller of a deployed method knows of the failure, so a retry surprises nobody
-	unconfirmed                    // such a caller may know of it
-)
-
-// hearings has the names under which a search takes the parts as its state.
-var hearings = map[string]hearing{"unheard": unheard, "unconfirmed": unconfirmed}
-
-func hearingOf(t *scheduler.TaskRecord) hearing {
-	if t.State != scheduler.Failed || t.Answered() {
-		return 0
-	}
-	if heard, _ := t.Heard(); heard {
-		return unconfirmed
-	}
-	return unheard
+// Heard moves a failed task to the class of its new hearing. The scheduler calls it.
+func (d *contents) Heard(t *scheduler.TaskRecord) {
+	d.Removed(t.ID, t.Finished)
+	d.insert(t)
 }
 
-// addHearings describes both parts if there are unconfirmed tasks.
-func (o *overviewer) addHearings(unconfirmedTasks uint64) {
-	if unconfirmedTasks == 0 {
-		return
-	}
-	describe := func(part hearing, tasks uint64) *api.FailureGroup {
+// addHearings describes the parts of the failed tasks, given the numbers of unconfirmed calls and of
+// other unconfirmed tasks.
+func (o *overviewer) addHearings(calls, awaited uint64) {
+	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}
 		if tasks > 0 {
-			o.findNewest(g, o.selectClasses(&filter{token: o.token, state: scheduler.Failed, hearing: part}))
+			o.findNewest(g, o.selectClasses(&filter{token: o.token, state: scheduler.Failed, hearing: part, hasSource: hasSource}))
 		}
 		return g
 	}
-	o.out.Unconfirmed = describe(unconfirmed, unconfirmedTasks)
-	o.out.Unheard = describe(unheard, o.out.Tasks[scheduler.Failed.String()]-unconfirmedTasks)
+	if calls > 0 {
+		o.out.Unconfirmed = describe(calls, source.Unconfirmed, source.Source.Answers)
+	}
+	if awaited > 0 {
+		o.out.Awaited = describe(awaited, source.Unconfirmed, source.Source.NeedsHearing)
+	}
+	if calls+awaited > 0 {
+		o.out.Unheard = describe(o.out.Tasks[scheduler.Failed.String()]-calls-awaited, source.Unheard, nil)
+	}
 }

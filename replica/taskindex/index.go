@@ -84,8 +84,23 @@ func (x *Index) follow(s *scheduler.State) *contents {
 
 // Retained implements scheduler.Observer. It ignores a task that is in the table already.
 func (d *contents) Retained(t *scheduler.TaskRecord) {
-	if t.Outdated() {
+	c := d.insert(t)
+	if c == nil {
 		return
+	}
+	d.countCall(t)
+	switch {
+	case t.State == scheduler.Succeeded:
+		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
+	case t.State == scheduler.Failed && !c.answered:
+		d.activity.add(t.Finished, &c.scope, seriesFailed)
+	}
+}
+
+// insert adds a finished task to the table. It returns its class, or nil if it has added nothing.
+func (d *contents) insert(t *scheduler.TaskRecord) *class {
+	if t.Outdated() {
+		return nil
 	}
 	var buffer [maxNames]name
 	traits := traitsOf(t, scheduler.WaitReason{})
@@ -97,18 +112,12 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	}
 	if !d.table.insert(place{t.Finished, t.ID}, c.id, size, names, namespaces) {
 		d.classes.remove(c.id)
-		return
+		return nil
 	}
 	if size > 0 {
 		d.countBytes(names[0], size.bytes())
 	}
-	d.countCall(t)
-	switch {
-	case t.State == scheduler.Succeeded:
-		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
-	case t.State == scheduler.Failed && !c.answered:
-		d.activity.add(t.Finished, &c.scope, seriesFailed)
-	}
+	return c
 }
 
 // Removed implements scheduler.Observer.

@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/work/group"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -42,6 +43,7 @@ func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 		if d := s.DeploymentOf(q.Namespace); d != nil {
 			a.Deployment, a.DeploymentVersion = d.Pattern, d.Version
 		}
+		a.OpenRequests = kinds.RequestList(s.OpenRequests(q.Namespace, func(t *scheduler.TaskRecord) bool { return r.sees(new(t.Scope())) }))
 		timers := slices.DeleteFunc(s.Timers(q.Namespace), func(t *scheduler.TaskRecord) bool { return !r.sees(new(t.Scope())) })
 		a.TimerCount = uint64(len(timers))
 		for _, t := range timers[:min(len(timers), activityRows)] {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/source"
 	"farm/internal/work/waiting"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -80,6 +81,12 @@ func (o *overviewer) addLive(live *census) {
 		if q.OldestTask == "" || oldest.at < q.Oldest {
 			q.Oldest, q.OldestTask = oldest.at, oldest.task
 		}
+		switch {
+		case c.wait.Code == waiting.StartTime:
+			q.Sleeping += c.tasks
+		case q.OldestDueTask == "" || oldest.at < q.OldestDue:
+			q.OldestDue, q.OldestDueTask = oldest.at, oldest.task
+		}
 		key := [2]string{c.wait.Text, c.scope.Queue}
 		if groups[key] == nil {
 			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Blocked: c.wait.Blocked, Oldest: math.MaxInt64,
@@ -87,6 +94,9 @@ func (o *overviewer) addLive(live *census) {
 		}
 		g := groups[key]
 		g.Count += c.tasks
+		if c.source == source.Timer || c.source == source.NamedTimer {
+			g.Timers += c.tasks
+		}
 		if oldest.at < g.Oldest {
 			g.Oldest, g.Task, g.Cause = oldest.at, oldest.task, string(c.wait.Code)
 		}
@@ -118,7 +128,7 @@ func (o *overviewer) addRetrying(live *census) {
 		for _, g := range o.out.Retrying {
 			g.Message = g.Cause // stays if the task has changed since the census
 			if t := s.Task(g.Task); t != nil && generalize(lastCause(t)) == g.Cause && o.sees(new(t.Scope())) {
-				g.Message = lastCause(t)
+				g.Message, g.Method = lastCause(t), t.Method()
 			}
 		}
 	})
@@ -143,13 +153,17 @@ func trueFirst(a, b bool) int {
 
 func (o *overviewer) addFinished() {
 	groups := map[string]*api.FailureGroup{}
-	var unconfirmedTasks uint64
+	var calls, awaited uint64
 	o.eachVisible(func(c *class, tasks uint64) {
 		if c.answered {
 			return
 		}
-		if c.hearing == unconfirmed {
-			unconfirmedTasks += tasks
+		switch {
+		case c.hearing != source.Unconfirmed:
+		case c.source.Answers():
+			calls += tasks
+		default:
+			awaited += tasks
 		}
 		o.out.Tasks[c.state.String()] += tasks
 		if c.state == scheduler.Failed {
@@ -162,7 +176,7 @@ func (o *overviewer) addFinished() {
 			groups[c.cause].Count += tasks
 		}
 	})
-	o.addHearings(unconfirmedTasks)
+	o.addHearings(calls, awaited)
 	if len(groups) == 0 {
 		return
 	}
@@ -181,6 +195,7 @@ func (o *overviewer) findNewest(g *api.FailureGroup, failed *selection) {
 	sc.visit = func(s *scheduler.State, p place) (int, bool) {
 		if t := s.Task(p.id); t != nil {
 			g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(t)
+			g.Method = t.Method()
 		}
 		return 0, false
 	}

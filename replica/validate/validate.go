@@ -66,6 +66,8 @@ func changeOfExisting(c scheduler.Command) *Refusal {
 			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), scheduler.MaxIDBytes)
 		}
 		return reference("task", c.ID)
+	case *scheduler.Hear:
+		return reference("task", c.ID)
 	case *scheduler.Detach:
 		return reference("task", c.ID)
 	case *scheduler.Cancel:

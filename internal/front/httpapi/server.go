@@ -69,7 +69,7 @@ const (
 
 var routes = []route{
 	{http.MethodPost, "tasks", []string{"wait"}, submitTask, 0, wholeBody},
-	{method: http.MethodGet, path: "tasks", parameters: []string{"state", "queue", "key", "namespace", "job", "handler", "method", "limit", "cursor"}, serve: listTasks, body: noBody},
+	{method: http.MethodGet, path: "tasks", parameters: []string{"state", "queue", "key", "namespace", "job", "handler", "method", "source", "limit", "cursor"}, serve: listTasks, body: noBody},
 	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask, 0, noBody},
 	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0, noBody},
 	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0, noBody},

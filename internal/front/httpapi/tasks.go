@@ -214,7 +214,8 @@ var taskStates = append(slices.Clip(states), tasks.Unheard, tasks.Unconfirmed)
 
 func listTasks(c *call) error {
 	q := c.query
-	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"), Handler: q.Get("handler"), Method: q.Get("method")}
+	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"),
+		Handler: q.Get("handler"), Method: q.Get("method"), Source: q.Get("source")}
 	if f.State != "" && !slices.Contains(taskStates, f.State) {
 		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), taskStates)
 	}

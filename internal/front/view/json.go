@@ -23,6 +23,7 @@ type TaskJSON struct {
 	Parent    string            `json:"parent,omitempty" about:"task that submitted it; none if a client did"`
 	Timer     string            `json:"timer,omitempty" about:"name of a named timer"`
 	RepliesTo string            `json:"replies_to,omitempty" about:"for a reply: its request"`
+	Source    string            `json:"source,omitempty" about:"why it exists, such as client, schedule, timer or reply"`
 	Reply     string            `json:"reply,omitempty" about:"for a request: its reply"`
 	Imports   []string          `json:"imports,omitempty" about:"namespaces that it uses besides its own"`
 	RerunBy   string            `json:"rerun_by,omitempty" about:"namespace that caused its newest rerun"`
@@ -104,6 +105,7 @@ func Task(i *tasks.Info) TaskJSON {
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.ReusedFrom = i.ReusedFrom
 	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
+	t.Source = i.Source
 	t.Timer, t.RepliesTo, t.Reply = i.Timer, i.RepliesTo, i.Reply
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice

@@ -1,5 +1,5 @@
 // Package awaited lets an interface of farm say that it waits for the tasks which it submits. Without that note, the library
-// takes each call of a deployed method for detached unless the same request waits for it.
+// takes each task for detached unless the same request waits for it.
 package awaited
 
 import (

@@ -72,6 +72,8 @@ const (
 	StepUndo     // a restore can state the version that it replaces
 	Following    // a submission can name the task that it follows
 
+	Sources // tasks record why they exist, and whether a client waits
+
 	count
 )
 
@@ -144,6 +146,8 @@ var table = [count]struct {
 	StepMessages: {8, "--messages (WithMessages) needs", ""},
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
 	Following:    {level: 8},
+
+	Sources: {9, "the sources of tasks need", ""},
 }
 
 // Level returns the first feature level that has the feature.

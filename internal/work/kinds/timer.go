@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// NamedTimers is the number of timers that a sentence names.
+// NamedTimers is the number of timers or requests that a sentence names.
 const NamedTimers = 5
 
 // TimerTitle names a timer for people. Its method is empty if it is a cell.
@@ -17,10 +17,25 @@ func TimerTitle(id, method string) string {
 }
 
 // TimerList returns a text such as "7 timers: a, b and 5 more", from their number and the first titles. The scheduler stores it.
-func TimerList(count int, titles []string) string {
-	text := fmt.Sprintf("%d timers", count)
-	if count == 1 {
-		text = "1 timer"
+func TimerList(count int, titles []string) string { return list("timer", count, titles) }
+
+// RequestTitle names a request for people, with the method that gets its reply.
+func RequestTitle(id, replyMethod string) string {
+	return fmt.Sprintf("%s (for %.200s)", id, replyMethod)
+}
+
+// RequestList is like TimerList for open requests, but returns "" if there are none.
+func RequestList(count int, titles []string) string {
+	if count == 0 {
+		return ""
+	}
+	return list("open request", count, titles)
+}
+
+func list(noun string, count int, titles []string) string {
+	text := fmt.Sprintf("%d %s", count, noun)
+	if count != 1 {
+		text += "s"
 	}
 	titles = titles[:min(len(titles), NamedTimers)]
 	if len(titles) == 0 {

@@ -19,6 +19,9 @@ func To(ctx context.Context, show func(text string)) context.Context {
 	})
 }
 
+// Wanted reports whether the context has a receiver.
+func Wanted(ctx context.Context) bool { return ctx.Value(key{}) != nil }
+
 // Tell passes on a remark unless it is empty, and reports whether the context has a receiver.
 func Tell(ctx context.Context, text string) bool {
 	show, found := ctx.Value(key{}).(func(string))

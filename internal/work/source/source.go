@@ -5,6 +5,7 @@ package source
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -51,12 +52,15 @@ func Names() (names []string) {
 	return names
 }
 
-// CheckName returns an error unless a source has the name.
-func CheckName(name string) error {
-	for _, s := range All() {
-		if s.String() == name {
-			return nil
-		}
+// Named returns the first source with a name. For any other text it returns 0, to which no rule applies.
+func Named(name string) Source {
+	return Source(max(slices.IndexFunc(table[:], func(r row) bool { return r.name == name }), 0))
+}
+
+// CheckFilter returns an error unless the text is empty or names a source.
+func CheckFilter(name string) error {
+	if name == "" || Named(name).Known() {
+		return nil
 	}
 	return fmt.Errorf("unknown source %.40q: use one of %s", name, strings.Join(Names(), ", "))
 }

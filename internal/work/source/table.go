@@ -38,16 +38,17 @@ type row struct {
 //
 // A caller who has not waited can still read the error of its Call later. A Request is awaited if its
 // reply has got the outcome. If the sender of a declined request is gone, a retry would act for nobody.
-// Only a retry gives an object its named timer or reply, so no client can hear their failures for it.
+// The sender of a subtask, message, timer or reply has committed, and counts on it. So only a retry
+// repairs such a task, whoever has watched it fail.
 var table = [...]row{
 	Client:     {name: "client", awaited: unconfirmed, alone: unheard},
 	Call:       {name: "call", awaited: hearings{Answer, Unconfirmed}, alone: unconfirmed},
 	Delayed:    {name: "delayed", awaited: unconfirmed, alone: unheard},
 	Schedule:   {name: "schedule", awaited: unconfirmed, alone: unheard},
 	Job:        {name: "job", awaited: unconfirmed, alone: unheard},
-	Subtask:    {name: "subtask", awaited: unconfirmed, alone: unheard},
-	Message:    {name: "message", awaited: unconfirmed, alone: unheard},
-	Timer:      {name: "timer", awaited: unconfirmed, alone: unheard, keepsStart: true},
+	Subtask:    {name: "subtask", awaited: unheard, alone: unheard},
+	Message:    {name: "message", awaited: unheard, alone: unheard},
+	Timer:      {name: "timer", awaited: unheard, alone: unheard, keepsStart: true},
 	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, tied: true},
 	Request:    {name: "request", awaited: hearings{Answer, Answer}, alone: hearings{Unconfirmed, Unheard}, keepsStart: true},
 	Reply:      {name: "reply", awaited: unheard, alone: unheard, tied: true},
@@ -63,6 +64,11 @@ func (s Source) Hearing(f Failure, awaited bool) Hearing {
 		return h.returned
 	}
 	return h.other
+}
+
+// NeedsHearing reports whether farm would advise a retry unless it learns that a client has waited.
+func (s Source) NeedsHearing() bool {
+	return table[s].alone == unheard && table[s].awaited == unconfirmed
 }
 
 // Answers reports whether a returned error is an ordinary result, for which no worker is to blame.

@@ -18,7 +18,7 @@ func (f *finder) lostFailures() {
 		if q.Queue == "" {
 			whose, selection = "the queues that share one limit", "--all"
 		}
-		remedy := fmt.Sprintf(`correct the cause, and use "farm task retry %s" or "farm task remove %[1]s"`, selection+" --state unheard")
+		remedy := fmt.Sprintf(`correct the cause, and use "farm task retry %s" or "farm task remove %[1]s"; also remove those with --state unconfirmed`, selection+" --state unheard")
 		f.add(Lost, q.Queue, remedy, "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
 			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
 	}

@@ -180,7 +180,7 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 const memoryLimit = "memory"
 
 func (f *finder) memory(l *api.LimitUsage) {
-	const remedy = "start workers, cancel tasks, remove namespaces, or give the nodes more memory"
+	const remedy = "start workers, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
 	refused := "no new work"
 	if feature.OwnBacklogs.In(f.Status.GetLevel()) {
 		refused += " that would add to a backlog"

@@ -39,6 +39,8 @@ func (f *finder) waitingTasks() {
 			remedy = `find the job with "farm job list", and use "farm job wait JOB" or "farm job remove --cancel JOB"`
 		case paused[g.Queue]:
 			kind, remedy = Paused, `continue with "farm queue resume `+g.Queue+`"`
+		case g.Timers > 0:
+			remedy = "start a worker that fits, or end the draining of one: objects need the timers among these tasks"
 		}
 		f.add(kind, g.Queue+": "+g.Reason, remedy, "in queue %s, %s for %s", g.Queue, tasksThat(g.Count, "waits", "wait"), g.Reason).Task = g.Task
 	}
@@ -122,18 +124,31 @@ func (f *finder) failures() {
 	f.failedTasks()
 }
 
-// failedTasks advises a retry only for the failures that no caller has heard. A caller who was refused may have called again.
+// failedTasks advises a retry only for the failures that no client has heard. A client that has got an error may have tried again.
 func (f *finder) failedTasks() {
+	const (
+		retry = `correct the cause, and use "farm task retry --all --state unheard"; a removal gives up their work`
+		ask   = `their clients may have repeated the work, so retry only a task or job that is still wanted, and remove the others`
+	)
 	o := f.Overview
-	n, groups, calls := o.GetTasks()["failed"], o.GetFailures(), o.GetUnconfirmed()
-	if calls != nil {
-		n, groups = o.Unheard.GetCount(), []*api.FailureGroup{o.Unheard}
+	unheard, groups, awaited := o.GetTasks()["failed"], o.GetFailures(), o.GetAwaited().GetCount()
+	if o.GetUnheard() != nil {
+		unheard = o.Unheard.Count
 	}
-	if n > 0 {
-		const remedy = `"farm task list --state unheard" lists them: use "farm task retry --all --state unheard", or remove them`
-		addExample(f.add(Failed, "tasks", remedy, "%s failed", tasksThat(n, "has", "have")), groups)
+	if o.GetUnconfirmed() != nil { // the largest group can consist of calls
+		groups = []*api.FailureGroup{cmp.Or(o.Awaited, o.Unheard)}
 	}
-	if calls != nil {
+	remedy := `"farm task list --state unheard" lists them: ` + retry
+	switch {
+	case unheard == 0:
+		remedy = `"farm task list --state unconfirmed" lists them: ` + ask
+	case awaited > 0:
+		remedy = fmt.Sprintf(`"farm task list --state unheard" lists %d of them: %s. --state unconfirmed lists the rest: %s`, unheard, retry, ask)
+	}
+	if unheard+awaited > 0 {
+		addExample(f.add(Failed, "tasks", remedy, "%s failed", tasksThat(unheard+awaited, "has", "have")), groups)
+	}
+	if calls := o.GetUnconfirmed(); calls != nil {
 		const remedy = `"farm task list --state unconfirmed" lists them: ask their callers, who may have called again, and then remove them`
 		p := f.add(Failed, "calls", remedy, "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
 		addExample(p, []*api.FailureGroup{calls})

@@ -116,7 +116,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: run}
 	case *api.Call_Submit, *api.Call_Detach:
 		return rule{right: run | scheduler.MayCall}
-	case *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
+	case *api.Call_Hear, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
 		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_LimitJob, *api.Call_RemoveJob, *api.Call_Commit:
 		return rule{right: run}
 

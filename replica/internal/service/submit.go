@@ -44,6 +44,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if s.Follows != "" && feature.Following.In(n.store.Level()) {
 		cmd.Follows = s.Follows
 	}
+	cmd.Awaited = s.Awaited && feature.Sources.In(n.store.Level())
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
@@ -79,6 +80,7 @@ func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
 
 // submitAndWait submits a task and passes it to then when it has finished.
 func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
+	cmd.Awaited = feature.Sources.In(n.store.Level())
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		if err == nil {

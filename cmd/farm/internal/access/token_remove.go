@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/work/source"
 	"farm/tasks"
 )
 
@@ -99,18 +100,35 @@ func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection,
 	return err
 }
 
+// countUnfinished tells the user about the tasks of a revoked token. The token of a deployment owns the
+// timers and replies of its objects, which a cancellation of all its tasks would end.
 func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection, token string) error {
-	total := 0
-	for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
-		n, err := conn.Count(ctx, tasks.Filter{By: token, State: state}, "")
+	total, err := countLive(ctx, conn, tasks.Filter{By: token})
+	if err != nil || total == 0 {
+		return err
+	}
+	timers, err := countLive(ctx, conn, tasks.Filter{By: token, Source: source.Timer.String()})
+	if err != nil && !errors.Is(err, tasks.ErrInvalid) { // lower feature levels lack this filter
+		return err
+	}
+	if timers > 0 {
+		a.io.Message("the timers of objects (%d) continue; deployed methods keep working within their service", timers)
+	}
+	if total > timers {
+		a.io.Message(`its unfinished tasks (%d) continue, but those without a deployment fail if they submit tasks or need further namespaces; "farm task list --by %s" lists them`, total-timers, token)
+	}
+	a.io.Message(`"farm token hand-over --to TOKEN %s" gives all its work to another token`, token)
+	return nil
+}
+
+// countLive counts the queued and running tasks that match a filter without a state.
+func countLive(ctx context.Context, conn *connect.Connection, f tasks.Filter) (total int, err error) {
+	for _, f.State = range []tasks.State{tasks.Queued, tasks.Running} {
+		n, err := conn.Count(ctx, f, "")
 		if err != nil {
-			return err
+			return 0, err
 		}
 		total += n.Tasks
 	}
-	if total > 0 {
-		a.io.Message(`its unfinished tasks (%d) continue, but fail if they submit tasks or need further namespaces; "farm task cancel --by %s" cancels them`, total, token)
-		a.io.Message(`"farm token hand-over --to TOKEN %s" gives all its work to another token`, token)
-	}
-	return nil
+	return total, nil
 }

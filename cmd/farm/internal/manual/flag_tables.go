@@ -54,7 +54,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 
 	{"task remove", "Succeeded tasks", "force"},
 	{taskFilters, "Selection by state", "all state cause error waiting worker since until"},
-	{taskFilters, "Selection by origin", "job queue key ns handler method label parent by"},
+	{taskFilters, "Selection by origin", "job queue key ns handler method source label parent by"},
 
 	{"dev", "Nodes", "n dir open log-store"},
 	{"node", "Cluster", "id listen raft advertise advertise-raft join bootstrap-expect secret token patience hold-level"},

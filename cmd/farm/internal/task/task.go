@@ -45,10 +45,11 @@ func (a *actions) taskLsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
-			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one.",
+			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one. " +
+			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
-				"Of the failed tasks in \"farm status\", unconfirmed selects the calls whose callers may know of the failure, and unheard the rest",
+				"Of the failed tasks in \"farm status\", unconfirmed selects those whose clients may know of the failure, and unheard the rest",
 				&f.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying, tasks.Unheard, tasks.Unconfirmed),
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &f.Limit})...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
@@ -76,7 +77,12 @@ func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tas
 	if showsMethods {
 		head = slices.Insert(head, methodColumn, "METHOD")
 	}
-	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "NAMESPACE", "SUBMITTED")
+	sourceColumn := slices.Index(head, "NAMESPACE")
+	showsSources := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Source != "" })
+	if showsSources {
+		head = slices.Insert(head, sourceColumn, "SOURCE")
+	}
+	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
 	for _, i := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Task(i)); err != nil {
@@ -87,6 +93,9 @@ func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tas
 		row := []any{i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i)}
 		if showsMethods {
 			row = slices.Insert(row, methodColumn, any(view.MethodText(i)))
+		}
+		if showsSources {
+			row = slices.Insert(row, sourceColumn, any(i.Source))
 		}
 		t.Row(row...)
 	}
@@ -165,6 +174,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	if i.RerunBy != "" {
 		line("rerun", "because of namespace "+i.RerunBy)
 	}
+	line("source", i.Source)
 	line("by", i.By)
 	line("attempt", i.Attempt)
 	line("worker", i.Worker)

@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
+	"farm/internal/work/source"
 	"farm/tasks"
 )
 
@@ -34,8 +35,9 @@ func (a *actions) taskRetryCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
 			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
-			"It also ends the wait for a change of a namespace.\n\n" +
-			"--state unheard selects the failed tasks without the calls of deployed methods whose callers may know of the failure. " +
+			"It also ends the wait for a change of a namespace. " +
+			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once.\n\n" +
+			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
 			"No selection retries a call of a token with the role call.",
 		changeSelected: a.retrySelected, changeOne: a.retryTask, inOrder: true})
 }
@@ -48,7 +50,7 @@ func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f
 		var answers tasks.RetriedAnswers
 		conn.RetryAllCounting(ctx, f, &answers)(yield)
 		if n := answers.Repeated; n > 0 {
-			a.io.Message("repeated %d answered %s: a caller may have acted on the failure; --state unheard leaves out such calls", n, console.Plural(n, "call"))
+			a.io.Message("repeated %d %s whose failure a client may have acted on; --state unheard leaves out such tasks", n, console.Plural(n, "task"))
 		}
 		if n := answers.Final; n > 0 {
 			a.io.Message("left out %d %s with a final answer", n, console.Plural(n, "call"))
@@ -61,7 +63,10 @@ func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f
 //nolint:revive // bulkVerb.changeOne has the signature of a method expression, with the receiver first
 func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
 	i, err := conn.Retry(ctx, id)
-	if err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()) {
+	switch sleeps := err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()); {
+	case sleeps && source.Named(i.Source).KeepsStart():
+		a.io.Message("task %s is the timer of an object, so it keeps its start time %s", id, view.Time(i.NotBefore))
+	case sleeps:
 		a.io.Message("task %s has not run yet, so it keeps its start time: to run it now, cancel it and then retry it", id)
 	}
 	return i, err
@@ -117,6 +122,7 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				ctx = a.io.WithRemarks(ctx)
 				if many {
 					return a.runBulk(&b, b.changeSelected(conn, ctx, f), &f, c.Bool("json"))
 				}

@@ -13,6 +13,7 @@ import (
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/names"
+	"farm/internal/work/source"
 	"farm/tasks"
 )
 
@@ -30,6 +31,10 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		&cli.StringFlag{Name: "key", Usage: "select only tasks that were submitted with --key `KEY`", Destination: &f.Key},
 		&cli.StringFlag{Name: "handler", Usage: "select only tasks that call the handler `NAME`", Destination: &f.Handler},
 		&cli.StringFlag{Name: "method", Usage: "select only tasks that call the method `TYPE.METHOD`", Destination: &f.Method},
+		&cli.GenericFlag{Name: "source", Usage: "select only tasks from `SOURCE`: " + strings.Join(source.Names(), ", "), Value: cmdline.Setter(func(text string) error {
+			f.Source = text
+			return source.CheckFilter(text)
+		})},
 		cmdline.LabelFlag("select only tasks that need the label `KEY=VALUE`; may be repeated", &f.Labels),
 		&cli.StringFlag{Name: "worker", Usage: "select only tasks that run or ended on the worker `ID`", Destination: &f.Worker},
 		&cli.StringFlag{Name: "cause", Usage: "select only tasks that failed with `CAUSE`: a kind such as timeout, or \"KIND: MESSAGE\", where # stands for any number or quoted text", Destination: &f.Cause},
@@ -87,7 +92,7 @@ func isSelective(f *tasks.Filter) bool { return filterText(f) != "" }
 func filterText(f *tasks.Filter) string {
 	var b strings.Builder
 	for _, x := range [][2]string{{" in namespace ", f.Namespace}, {" of job ", f.Job}, {" submitted by ", f.Parent}, {" of token ", f.By}, {" in queue ", f.Queue}, {" with key ", f.Key}, {" of handler ", f.Handler},
-		{" of method ", f.Method}, {" on worker ", f.Worker}, {" with cause ", f.Cause}, {" with error text ", f.ErrorText}, {" waiting for ", f.Waiting}} {
+		{" of method ", f.Method}, {" with source ", f.Source}, {" on worker ", f.Worker}, {" with cause ", f.Cause}, {" with error text ", f.ErrorText}, {" waiting for ", f.Waiting}} {
 		if x[1] != "" {
 			b.WriteString(x[0] + x[1])
 		}

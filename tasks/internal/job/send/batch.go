@@ -155,6 +155,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
+	msg.Awaited = !b.plan.Detached
 	b.plan.Attachments.AskForAttributes(msg, b.sharedHasTwin)
 	cargo.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {

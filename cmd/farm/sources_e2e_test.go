@@ -1,0 +1,113 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/tasks"
+)
+
+// sources lets a task of each source fail, with and without a client that waits, and follows the advice.
+func (s tillShop) sources() {
+	s.sourcesOfCells()
+	s.sourcesOfMethods(false)
+	s.sourcesOfMethods(true)
+}
+
+// wantHearings compares the failed tasks since a time with a map from their IDs to "SOURCE HEARING". It
+// polls, because Wait would hear them.
+func (s tillShop) wantHearings(since time.Time, want map[string]string) {
+	s.Helper()
+	list := func(state tasks.State) []*tasks.Info {
+		found, err := s.client.List(s.Context(), tasks.Filter{Since: since, State: state})
+		s.must(err)
+		return found
+	}
+	for end := time.Now().Add(time.Minute); len(list(tasks.Failed)) < len(want) && time.Now().Before(end); {
+		time.Sleep(10 * time.Millisecond)
+	}
+	got := map[string]string{}
+	for _, i := range list(tasks.Failed) {
+		got[i.ID] = i.Source + " answer"
+	}
+	for _, i := range list(tasks.Unconfirmed) {
+		got[i.ID] = i.Source + " unconfirmed"
+	}
+	var unheard []string
+	for _, i := range list(tasks.Unheard) {
+		got[i.ID], unheard = i.Source+" unheard", append(unheard, i.ID)
+	}
+	for id, hearing := range want {
+		s.equal("task "+id, got[id], hearing)
+	}
+	retry := s.farm("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard")
+	retry.has(s.T, 0)
+	s.equal("retried tasks", slices.Sorted(strings.FieldsSeq(retry.out)), slices.Sorted(slices.Values(unheard)))
+	for _, id := range unheard {
+		again, _ := s.client.Wait(s.Context(), id)
+		s.equal("hearing of the retried task "+id, again.Heard, false)
+	}
+}
+
+// now returns the time of the farm.
+func (s tillShop) now() time.Time {
+	i, err := s.client.Run(s.Context(), tasks.Task{Source: "1"})
+	s.must(err)
+	return i.Finished
+}
+
+func (s tillShop) sourcesOfCells() {
+	const fails = `panic("failed")`
+	ctx, since := s.Context(), s.now()
+	s.farm("submit", "--id", "seen", "-c", fails).has(s.T, 1)
+	s.client.Run(ctx, tasks.Task{ID: "seen-run", Source: fails})
+	s.client.Run(ctx, tasks.Task{ID: "seen-late", Source: fails, Delay: 1})
+	_, err := s.client.SubmitMany(ctx, []tasks.Task{
+		{ID: "seen-wait", Source: fails}, {ID: "unseen", Source: fails}, {ID: "unseen-late", Source: fails, Delay: 1},
+		{ID: "spawns", Source: "import \"farm\"\nfarm.Submit(farm.Task{Source: `" + fails + "`})"},
+		{ID: "tomorrow", Source: "1", Delay: 24 * time.Hour},
+	})
+	s.must(err)
+	s.farm("task", "wait", "seen-wait").has(s.T, 1)
+	const function = "func f(int) int { " + fails + " }"
+	runProcess(s.T, s.dir, "1\n", "map", "--id", "seen-job", "--call", "f", "-c", function).has(s.T, 1)
+	runProcess(s.T, s.dir, "1\n", "map", "--id", "unseen-job", "--detach", "--call", "f", "-c", function).has(s.T, 0)
+	s.farm("cron", "add", "-c", fails, "failing", "0 0 29 2 *").has(s.T, 0)
+	run := strings.TrimSpace(s.farm("cron", "run-now", "failing").out)
+	s.wantHearings(since, map[string]string{
+		"seen": "client unconfirmed", "seen-run": "client unconfirmed", "seen-wait": "client unconfirmed", "unseen": "client unheard",
+		"seen-late": "delayed unconfirmed", "unseen-late": "delayed unheard", "spawns/1": "subtask unheard",
+		"seen-job.0": "job unconfirmed", "unseen-job.0": "job unheard", run: "schedule unheard",
+	})
+	s.farm("task", "cancel", "tomorrow").has(s.T, 0)
+	s.farm("task", "retry", "tomorrow").has(s.T, 0, "runs at once")
+}
+
+func (s tillShop) sourcesOfMethods(panics bool) {
+	ctx, since, own := s.Context(), s.now(), fmt.Sprint("till-", panics)
+	input := fmt.Sprint(panics)
+	s.submit(own, "Fail", "--json-input", input, "--id", own+".run-1").has(s.T, 1)
+	s.submit(own, "Fail", "--json-input", input, "--id", own+"-detached", "--detach").has(s.T, 0)
+	s.submit(own, "Spread", "--json-input", input, "--id", own).has(s.T, 0)
+	want := map[string]string{
+		own + ".run-1": "call answer", own + "-detached": "call unconfirmed", own + "/1": "message unheard",
+		own + "/2": "timer unheard", own + "/3": "timer unheard", own + "/4": "request answer", own + "/7": "reply unheard",
+	}
+	if panics {
+		want[own+".run-1"], want[own+"/4"] = "call unconfirmed", "request unheard"
+	}
+	s.wantHearings(since, want)
+	if panics {
+		s.farm("task", "cancel", "--ns", own, "--source", "timer").has(s.T, 0, "cancelled 1 task", "timers of objects (1)")
+		s.farm("task", "retry", "--ns", own, "--state", "cancelled").has(s.T, 0, "keep their start times")
+		s.wantBalance(own, 1)
+		overview, err := s.client.Overview(ctx)
+		s.must(err)
+		i := slices.IndexFunc(overview.Queues, func(q tasks.QueueActivity) bool { return q.Name == tasks.DefaultQueue })
+		s.equal("sleeping tasks", overview.Queues[i].Sleeping, 1)
+		s.farm("ns", "export", own).has(s.T, 0, "2 open requests")
+	}
+	s.farm("ns", "remove", "--cancel", own).has(s.T, 0, own+"/6 (for Till.FailReply)")
+}

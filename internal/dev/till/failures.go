@@ -1,0 +1,37 @@
+package till
+
+import (
+	"errors"
+	"time"
+
+	"farm"
+)
+
+// Fail panics or returns an error.
+func (t *Till) Fail(panics bool) error {
+	if panics {
+		panic("failed")
+	}
+	return errors.New("failed")
+}
+
+// FailReply is like Fail for a reply. It panics unless the result of its request is 0.
+func (t *Till) FailReply(r farm.Reply[int]) error { return t.Fail(r.Value != 0) }
+
+// Ignore takes the reply to Fail.
+func (t *Till) Ignore(farm.Reply[struct{}]) {}
+
+// Spread sends a message, a timer, a named timer and a request that fail, and then a request whose reply
+// fails. Its last message is a timer for next month.
+func (t *Till) Spread(panics bool) {
+	if panics {
+		t.Balance = 1
+	}
+	own := farm.To(farm.Namespace())
+	own.Send((*Till).Fail, panics)
+	own.After(time.Millisecond).Send((*Till).Fail, panics)
+	own.Named("soon").After(time.Millisecond).Send((*Till).Fail, panics)
+	own.Reply((*Till).Ignore).Send((*Till).Fail, panics)
+	own.Reply((*Till).FailReply).Send((*Till).Add, 0)
+	own.After(720*time.Hour).Send((*Till).Add, 100)
+}

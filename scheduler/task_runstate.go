@@ -1,0 +1,120 @@
+package scheduler
+
+import (
+	"farm/internal/chunk"
+	"farm/internal/wire"
+)
+
+// runState is what the scheduler has learnt about a task, as opposed to what its client has asked for.
+// Most tasks have neither, so it shares the allocation and the tagged encoding of TaskOptions.
+type runState struct {
+	singledOut     bool            // the task runs alone until it loses a worker again, see settleLoss
+	released       bool            // the task no longer holds Attached
+	outsiders      outsiders       // see access_outsiders.go
+	caller         callerTraits    // see task_answer.go
+	standing       standing        // see transaction_held.go
+	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
+	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
+	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
+	messageIndex   int32           // index in State.messages; not stored
+	origin         string          // see task_origin.go
+	files          *chunk.Manifest // see OutputFiles
+	ranVersion     uint64          // see RanVersion
+	sentFrom       string          // see SentFrom
+	timerRemark    *string         // see TimerRemark; a pointer takes less memory
+	setbacks       *setbacks       // nil unless attempts of the live task have failed
+	resumable      *resumable      // see worker_return.go
+	race           *race           // see task_second.go
+	tie            *tie            // see task_ties.go
+	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
+	confined       *confinement    // see access_confinement.go
+	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
+}
+
+// writeOfMessage writes the options that describe a message or a timer.
+func (o *runState) writeOfMessage(w *optionWriter) {
+	if o.ownMessage {
+		w.put(optOwnMessage, nil)
+	}
+	if o.startsLate {
+		w.put(optStartsLate, nil)
+	}
+	if o.origin != "" {
+		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
+	}
+	if o.expiredMessage {
+		w.put(optExpired, nil)
+	}
+	if o.tie != nil {
+		w.put(optTie, o.tie.append(w.room[:0]))
+	}
+}
+
+// writeForPeople writes the options that only explain a task.
+func (o *runState) writeForPeople(w *optionWriter) {
+	if o.ranVersion != 0 {
+		w.put(optRanVersion, wire.AppendUint(w.room[:0], o.ranVersion))
+	}
+	if o.sentFrom != "" {
+		w.put(optSentFrom, wire.AppendString(w.room[:0], o.sentFrom))
+	}
+	if o.timerRemark != nil {
+		w.put(optTimerRemark, wire.AppendString(w.room[:0], *o.timerRemark))
+	}
+}
+
+// set decodes the field with a tag, and reports whether it knows the tag.
+func (o *runState) set(tag uint64, r *wire.Reader) bool {
+	switch tag {
+	case optStanding:
+		o.standing = standing(r.Byte())
+	case optCaller:
+		o.caller = callerTraits(r.Byte())
+	case optOutsiders:
+		o.outsiders = outsiders(r.Byte())
+	case optConfined:
+		o.confined = readConfinement(r)
+	case optDuplicates:
+		o.duplicates = new(readStrings(r))
+	case optRace:
+		o.race = readRace(r)
+	case optSingledOut:
+		o.singledOut = true
+	case optReleased:
+		o.released = true
+	case optFiles:
+		o.files = new(chunk.ReadManifest(r))
+	case optSetbacks:
+		o.setbacks = readSetbacks(r)
+	case optResumable:
+		o.resumable = readResumable(r)
+	case optOwnMessage:
+		o.ownMessage = true
+	case optStartsLate:
+		o.startsLate = true
+	case optOrigin:
+		o.origin = r.String()
+	case optExpired:
+		o.expiredMessage = true
+	case optTie:
+		o.tie = readTie(r)
+	case optRanVersion:
+		o.ranVersion = r.Uint()
+	case optSentFrom:
+		o.sentFrom = r.String()
+	case optTimerRemark:
+		o.timerRemark = new(r.String())
+	default:
+		return false
+	}
+	return true
+}
+
+// none reports whether the record needs no field. Those that it omits occur only beside an option.
+func (o *runState) none() bool {
+	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
+	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage
+	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil
+	ofFiles := o.released || o.files != nil
+	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil
+}

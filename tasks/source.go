@@ -1,0 +1,50 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+	"farm/internal/work/remark"
+	"farm/internal/work/source"
+)
+
+// checkSourceFilter checks Filter.Source. An older node would ignore it, and select the tasks of all sources.
+func (c *Client) checkSourceFilter(ctx context.Context, name string) error {
+	if name == "" {
+		return nil
+	}
+	if err := source.CheckFilter(name); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return c.conn.Require(ctx, feature.Sources)
+}
+
+// isEarly reports whether a task has ended, and its start time has still not come. The task can be nil.
+func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.Now()) }
+
+// remarkOnEarlyRetries says what a retry has done with the start times of early tasks, given their sources.
+func (c *Client) remarkOnEarlyRetries(ctx context.Context, sources []source.Source) {
+	if len(sources) == 0 || !remark.Wanted(ctx) {
+		return
+	}
+	keepsStarts, err := c.conn.Has(ctx, feature.Sources)
+	if err != nil {
+		remark.Tell(ctx, fmt.Sprintf("delayed tasks (%d) may run before their start times: %v", len(sources), err))
+		return
+	}
+	kept := 0
+	for _, from := range sources {
+		if keepsStarts && from.KeepsStart() {
+			kept++
+		}
+	}
+	if kept > 0 {
+		remark.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", kept))
+	}
+	if kept < len(sources) {
+		remark.Tell(ctx, fmt.Sprintf("delayed tasks (%d) run at once, and not at their start times", len(sources)-kept))
+	}
+}
