@@ -132,7 +132,7 @@ func TestDeadlyTaskWithoutLimitFailsNoNeighbour(t *testing.T) {
 func TestCopiesAndFoldsInheritLossLimit(t *testing.T) {
 	for limit, ofFold := range map[int32]uint32{1: defaultLossLimit, 20: 20} {
 		s := newestState()
-		x := &TaskRecord{Options: &TaskOptions{FailAfterLosses: limit, singledOut: true}}
+		x := &TaskRecord{Options: &TaskOptions{FailAfterLosses: limit, runState: runState{singledOut: true}}}
 		if got := s.copyTask(x, "copy", nil).Options; got.FailAfterLosses != limit || got.singledOut {
 			t.Errorf("the copy has %+v", got)
 		}

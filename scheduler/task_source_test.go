@@ -15,10 +15,10 @@ func acrossLevels(t *testing.T, test func(s *bank, upgrade func() (isNew bool)))
 	for name, levels := range map[string][2]uint64{"old": {8, 8}, "upgraded": {8, 9}, "new": {9, 9}} {
 		t.Run(name, func(t *testing.T) {
 			s := newBank(t)
-			s.Step(&RaiseLevel{levels[0]})
+			s.state.Step(&RaiseLevel{levels[0]})
 			test(s, func() bool {
-				s.Step(&RaiseLevel{levels[1]})
-				return s.Level == 9
+				s.state.Step(&RaiseLevel{levels[1]})
+				return s.state.Level == 9
 			})
 		})
 	}
@@ -26,7 +26,7 @@ func acrossLevels(t *testing.T, test func(s *bank, upgrade func() (isNew bool)))
 
 func wantHearing(s *bank, id string, want source.Hearing) {
 	s.t.Helper()
-	if got := s.Task(id).Hearing(); got != want {
+	if got := s.state.Task(id).Hearing(); got != want {
 		s.t.Errorf("the failure of %s is %v, want %v", id, got, want)
 	}
 }
@@ -34,7 +34,7 @@ func wantHearing(s *bank, id string, want source.Hearing) {
 func TestSourceIsNoSpellingOfAnID(t *testing.T) {
 	acrossLevels(t, func(s *bank, upgrade func() bool) {
 		ids, want := []string{"fee.run-1", "fee-nightly.20270101T020000Z"}, source.Answer
-		if s.Level == 8 { // the numbers of parked tasks rest on the old rule
+		if s.state.Level == 8 { // the numbers of parked tasks rest on the old rule
 			want = source.Unheard
 		}
 		for _, id := range ids {
@@ -50,18 +50,18 @@ func TestSourceIsNoSpellingOfAnID(t *testing.T) {
 
 func TestHearingAfterTheFailure(t *testing.T) {
 	s := newBank(t)
-	s.Step(&RaiseLevel{recordedSources})
+	s.state.Step(&RaiseLevel{recordedSources})
 	for _, id := range []string{"read", "repaired"} {
 		s.want(OK, s.admin, &Submit{ID: id, Namespace: "log", Kind: Run})
-		s.want(Duplicate, s.admin, &Hear{id, s.Order})
+		s.want(Duplicate, s.admin, &Hear{id, s.state.Order})
 		s.report(id, Complete{Status: Failure, Cause: panicked})
 	}
-	s.want(Duplicate, s.admin, &Hear{"read", s.Task("read").Order + 1})
-	s.want(Denied, s.web, &Hear{"read", s.Task("read").Order})
-	s.want(OK, s.admin, &Hear{"read", s.Task("read").Order})
+	s.want(Duplicate, s.admin, &Hear{"read", s.state.Task("read").Order + 1})
+	s.want(Denied, s.web, &Hear{"read", s.state.Task("read").Order})
+	s.want(OK, s.admin, &Hear{"read", s.state.Task("read").Order})
 	s.want(OK, s.admin, &Retry{ID: "repaired", Request: "1"})
 	s.report("repaired", Complete{Status: Failure, Cause: panicked})
-	s.want(Duplicate, s.admin, &Hear{"repaired", s.Task("repaired").Order})
+	s.want(Duplicate, s.admin, &Hear{"repaired", s.state.Task("repaired").Order})
 	wantHearing(s, "read", source.Unconfirmed)
 	wantHearing(s, "repaired", source.Unheard)
 }
@@ -73,7 +73,7 @@ func TestRetryKeepsTheStartOfAnObjectsTimer(t *testing.T) {
 			c.Submits = append(c.Submits, timer("o/3", "acct-3"))
 		})
 		s.want(OK, s.admin, timer("client", "acct-4"))
-		ids, due := []string{"o/2", "o/3", "client"}, s.Task("client").NotBefore
+		ids, due := []string{"o/2", "o/3", "client"}, s.state.Task("client").NotBefore
 		for _, id := range ids {
 			s.want(OK, s.admin, &Cancel{id})
 		}
@@ -81,13 +81,13 @@ func TestRetryKeepsTheStartOfAnObjectsTimer(t *testing.T) {
 		for _, id := range ids {
 			s.want(OK, s.admin, &Retry{ID: id})
 		}
-		s.Advance(due - 1)
+		s.state.Advance(due - 1)
 		for _, id := range ids {
-			if sleeps := s.Task(id).State == Queued; sleeps != (isNew && id != "client") {
-				s.t.Errorf("task %s is %v just before its time", id, s.Task(id).State)
+			if sleeps := s.state.Task(id).State == Queued; sleeps != (isNew && id != "client") {
+				s.t.Errorf("task %s is %v just before its time", id, s.state.Task(id).State)
 			}
 		}
-		s.Advance(due)
+		s.state.Advance(due)
 		for _, id := range ids {
 			s.wantState(id, Running)
 		}
@@ -99,11 +99,11 @@ func TestWantedFailuresStay(t *testing.T) {
 		wantKept := func(want bool) {
 			s.t.Helper()
 			for range 3 {
-				s.Advance(s.Clock + Retention)
-				s.State = mustLoad(s.settled())
+				s.state.Advance(s.state.Clock + Retention)
+				s.state = mustLoad(s.state.settled())
 			}
 			for _, id := range []string{"o/1", "o/1r", "o/2"} {
-				if kept := s.Task(id) != nil; kept != want {
+				if kept := s.state.Task(id) != nil; kept != want {
 					s.t.Errorf("task %s has kept=%t", id, kept)
 				}
 			}
@@ -111,7 +111,7 @@ func TestWantedFailuresStay(t *testing.T) {
 		s.order(func(c *Complete) { c.setTimer("o/2", "acct-1", "fee").Options.Keep = second })
 		s.report("o/1", Complete{Status: Success})
 		s.report("o/1r", Complete{Status: Failure, Cause: panicked})
-		s.Advance(s.Task("o/2").NotBefore)
+		s.state.Advance(s.state.Task("o/2").NotBefore)
 		s.report("o/2", Complete{Status: Failure, Cause: declined})
 		wantKept(upgrade())
 		s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
@@ -141,7 +141,7 @@ func TestRemarksNameRequests(t *testing.T) {
 			isNew := upgrade()
 			c.task.ID = "x"
 			s.want(OK, s.admin, &c.task)
-			if got := s.Task("x").TimerRemark(); strings.Contains(got, c.want) != isNew {
+			if got := s.state.Task("x").TimerRemark(); strings.Contains(got, c.want) != isNew {
 				s.t.Errorf("the remark is %q; only level 9 must say %q", got, c.want)
 			}
 		})
