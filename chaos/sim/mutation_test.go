@@ -334,7 +334,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"farm accepts the submissions of a failed attempt", false, []edit{{"scheduler/task_attempt.go",
 		`	default:
 		t.Failures++
-		t.addCause(c.Cause)`,
+		t.addFailure(decodeFailure(c.Cause), c.Cause)`,
 		`	default:
 		for _, x := range c.Submits {
 			if s.Task(x.ID) == nil {
@@ -342,7 +342,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 			}
 		}
 		t.Failures++
-		t.addCause(c.Cause)`}}, []string{"once", "durable"}, "1"},
+		t.addFailure(decodeFailure(c.Cause), c.Cause)`}}, []string{"once", "durable"}, "1"},
 	{"two submissions with the same ID run twice", false, []edit{{"scheduler/task_children.go",
 		`there := s.Task(c.ID) != nil;`,
 		`there := s.tasks[c.ID] != nil;`}}, []string{"once", "durable"}, "1"},
@@ -399,8 +399,8 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) {`,
 		`if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) && n[:min(len(n), 6)] != "label:" {`}}, []string{"labels"}, "1"},
 	{"a retried task keeps its number of failures", false, []edit{{"scheduler/task_retry.go",
-		`	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0`,
-		`	t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, false, nil, 0, 0`}}, []string{"retry"}, "1"},
+		`	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0`,
+		`	t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, false, nil, 0`}}, []string{"retry"}, "1"},
 	{"a timer loses its next step to its own key", false, []edit{{"scheduler/task_children.go",
 		`case s.passesKey(t, c):`,
 		`case false:`}}, []string{"once"}, "timer-with-a-key.txt"},

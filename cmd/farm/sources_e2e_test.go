@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -71,9 +73,9 @@ func (s tillShop) sourcesOfCells() {
 	})
 	s.must(err)
 	s.farm("task", "wait", "seen-wait").has(s.T, 1)
-	const function = "func f(int) int { " + fails + " }"
-	runProcess(s.T, s.dir, "1\n", "map", "--id", "seen-job", "--call", "f", "-c", function).has(s.T, 1)
-	runProcess(s.T, s.dir, "1\n", "map", "--id", "unseen-job", "--detach", "--call", "f", "-c", function).has(s.T, 0)
+	s.must(os.WriteFile(filepath.Join(s.dir, "fails.go"), []byte("func f(int) int { "+fails+" }"), 0o600))
+	runProcess(s.T, s.dir, "1\n", "map", "--id", "seen-job", "--call", "f", "fails.go").has(s.T, 1)
+	runProcess(s.T, s.dir, "1\n", "map", "--id", "unseen-job", "--detach", "--call", "f", "fails.go").has(s.T, 0)
 	s.farm("cron", "add", "-c", fails, "failing", "0 0 29 2 *").has(s.T, 0)
 	run := strings.TrimSpace(s.farm("cron", "run-now", "failing").out)
 	s.wantHearings(since, map[string]string{
@@ -107,7 +109,7 @@ func (s tillShop) sourcesOfMethods(panics bool) {
 		s.must(err)
 		i := slices.IndexFunc(overview.Queues, func(q tasks.QueueActivity) bool { return q.Name == tasks.DefaultQueue })
 		s.equal("sleeping tasks", overview.Queues[i].Sleeping, 1)
-		s.farm("ns", "export", own).has(s.T, 0, "2 open requests")
+		s.farm("ns", "export", own, "till.farm").has(s.T, 0, "2 open requests")
 	}
 	s.farm("ns", "remove", "--cancel", own).has(s.T, 0, own+"/6 (for Till.FailReply)")
 }

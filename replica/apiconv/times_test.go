@@ -16,7 +16,7 @@ var shifted = []string{
 	"Namespace.created", "Namespace.changed", "Version.made",
 	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
 	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
-	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until", "Deployment.created",
+	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until", "Deployment.created", "Task.unused_start", "QueueActivity.oldest_due",
 }
 
 // notShifted lists all other signed numbers in answers: durations, counts and calendar times.

@@ -49,7 +49,8 @@ func (a *actions) taskLsCommand() *cli.Command {
 			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
-				"Of the failed tasks in \"farm status\", unconfirmed selects those whose clients may know of the failure, and unheard the rest",
+				"Of the failed tasks in \"farm status\", unconfirmed selects the calls whose callers may know of the failure, and unheard the rest. "+
+				"Each task for which a client has waited counts as such a call",
 				&f.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying, tasks.Unheard, tasks.Unconfirmed),
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &f.Limit})...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
