@@ -28,7 +28,7 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"a node shows the times that a schedule has skipped": {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
 	"the nodes record and show why a task exists, and who knows of its failure": {
-		"scheduler.Hear", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
+		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
 	},
 }
 

@@ -73,6 +73,7 @@ const (
 	Following    // a submission can name the task that it follows
 
 	DistantTimes // start times and deadlines can be a hundred years away
+	Sources      // tasks record why they exist, and whether a client waits
 
 	count
 )
@@ -148,6 +149,7 @@ var table = [count]struct {
 	Following:    {level: 8},
 
 	DistantTimes: {9, "a later time needs", ""},
+	Sources:      {9, "the sources of tasks need", ""},
 }
 
 // Level returns the first feature level that has the feature.
