@@ -33,7 +33,11 @@ func checkWorkers(s *State) error {
 		if slices.ContainsFunc(slices.Concat(w.tasks, candidates(s)), func(x *TaskRecord) bool { return x.Requirements() != nil }) {
 			hasRoom = hasRoom && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
+		mayReserve := slices.ContainsFunc(candidates(s), func(x *TaskRecord) bool { return x.Requirements() != nil })
 		for _, c := range candidates(s) {
+			if mayReserve && c.placing.Limited() { // a reservation also keeps a place within the limits
+				continue
+			}
 			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
