@@ -54,7 +54,8 @@ func checkRange[T int | time.Duration](option string, value, least, most T) erro
 }
 
 func checkDate(option string, at, now time.Time) error {
-	if at.IsZero() || at.Unix() >= 0 && at.Sub(now) <= maxHorizon {
+	inRange := at.Unix() >= 0 && at.Sub(now) <= maxHorizon
+	if at.IsZero() || inRange {
 		return nil
 	}
 	return fmt.Errorf("%s: %s is out of range: use a time after 1970 and at most %d days ahead",

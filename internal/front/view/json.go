@@ -602,8 +602,10 @@ func Schedule(i *tasks.ScheduleInfo) any {
 	if i == nil {
 		return nil
 	}
-	return ScheduleJSON{i.Name, i.Spec, i.Zone, i.CatchUp, i.Paused, Time(i.Created), Time(i.Next), Time(i.Last), i.LastTask, i.Submitted, i.Problem, i.By, Time(i.TokenExpires),
-		i.Skipped, i.LastSkip, jsonTemplate(i)}
+	return ScheduleJSON{Name: i.Name, Spec: i.Spec, Zone: i.Zone, CatchUp: i.CatchUp, Paused: i.Paused,
+		Created: Time(i.Created), Next: Time(i.Next), Last: Time(i.Last), LastTask: i.LastTask, Submitted: i.Submitted,
+		Problem: i.Problem, By: i.By, Expires: Time(i.TokenExpires), Skipped: i.Skipped, LastSkip: i.LastSkip,
+		TemplateJSON: jsonTemplate(i)}
 }
 
 // VerifyJSON is the result of "farm verify".
