@@ -126,12 +126,12 @@ func (f *sampleFarm) handlers() *tasks.Mux {
 	return mux
 }
 
-// fail makes n tasks fail with a message.
+// fail makes n tasks fail with a message. It polls, so that they stay unheard.
 func (f *sampleFarm) fail(t testing.TB, n int, message string, options tasks.Task) {
 	t.Helper()
 	for _, task := range must(tasks.SubmitMany(t.Context(), f.Client, "send", slices.Repeat([]string{message}, n), options))(t) {
-		if info, err := task.Wait(t.Context()); info == nil {
-			t.Fatal(err)
+		for !must(task.Get(t.Context()))(t).State.Final() {
+			time.Sleep(5 * time.Millisecond)
 		}
 	}
 }
