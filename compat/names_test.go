@@ -27,6 +27,10 @@ const notForUsers = "It is not meant for users."
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
 	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
+	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
+	"the nodes record and show why a task exists, and who knows of its failure": {
+		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
+	},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

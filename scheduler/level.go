@@ -306,6 +306,24 @@ const (
 	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
 	// existing task.
 	describedConflicts = 9
+	// servedCallers is the level from which waiting callers take turns with timers and messages. See deployment_turns.go.
+	servedCallers = 9
+	// uniqueSchedules is the level from which a schedule measures the period of its unique key between its own times, and
+	// counts the times that it skips for that key. See schedule_unique.go.
+	uniqueSchedules = 9
+	// distantTimes is the level from which start times and deadlines can be a hundred years away. See task_timing.go.
+	distantTimes = 9
+	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
+	// its failure. See task_source.go.
+	recordedSources = 9
+	// keptStarts is the level from which a retry keeps the start time of an object's timer. See task_retry.go.
+	keptStarts = 9
+	// wantedFailures is the level from which a failed named timer or reply stays while its object wants it. See task_ties.go.
+	wantedFailures = 9
+	// reportedRequests is the level from which removals, restores and forks name open requests. See namespace_requests.go.
+	reportedRequests = 9
+	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
+	sparedTimers = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -340,6 +358,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.endEarlyCancellations()
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
+	}
+	if before < servedCallers && s.Level >= servedCallers {
+		s.beginSides()
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

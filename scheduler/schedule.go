@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/internal/work/source"
 	"farm/scheduler/internal/heap"
 )
 
@@ -50,6 +51,8 @@ type Schedule struct {
 	LastTask string // newest submitted task, including those of RunNow
 	Fired    uint64 // number of submitted tasks
 	Problem  string // reason why the newest task could not be submitted, or empty
+	Skipped  uint64 // number of times at which another task had the unique key
+	LastSkip string // Problem at the newest of these times
 
 	heapIndex heap.Position // position in scheduleList.due; a paused schedule has none
 }
@@ -182,8 +185,15 @@ func readTemplate(r *wire.Reader) (*Submit, error) {
 
 // ---- records ----
 
+// skippedVersion is the record format of a schedule that has counted skipped times.
+const skippedVersion = 2
+
 func (x *Schedule) record() []byte {
-	b := wire.AppendString(append(appendOwner(nil, x.By), recordVersion), x.Name)
+	version := byte(recordVersion)
+	if x.Skipped > 0 {
+		version = skippedVersion
+	}
+	b := wire.AppendString(append(appendOwner(nil, x.By), version), x.Name)
 	b = wire.AppendString(b, x.Spec)
 	b = wire.AppendString(b, x.Zone)
 	b = append(b, byte(x.CatchUp))
@@ -195,7 +205,11 @@ func (x *Schedule) record() []byte {
 	b = wire.AppendInt(b, x.Last)
 	b = wire.AppendString(b, x.LastTask)
 	b = wire.AppendUint(b, x.Fired)
-	return wire.AppendString(b, x.Problem)
+	b = wire.AppendString(b, x.Problem)
+	if version == skippedVersion {
+		b = wire.AppendString(wire.AppendUint(b, x.Skipped), x.LastSkip)
+	}
+	return b
 }
 
 // scheduleList contains the schedules. It writes each change to the record s/<name>.
@@ -208,8 +222,8 @@ type scheduleList struct {
 func (l *scheduleList) load(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := readOwner(r)
-	if v != recordVersion {
-		return &VersionError{"schedule record", v, recordVersion}
+	if v != recordVersion && v != skippedVersion {
+		return &VersionError{"schedule record", v, skippedVersion}
 	}
 	x := &Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte())}
 	var err error
@@ -218,6 +232,9 @@ func (l *scheduleList) load(b []byte) error {
 	}
 	x.Paused, x.Revision, x.Created, x.Next, x.Last = r.Bool(), r.Uint(), r.Int(), r.Int(), r.Int()
 	x.LastTask, x.Fired, x.Problem = r.String(), r.Uint(), r.String()
+	if v == skippedVersion {
+		x.Skipped, x.LastSkip = r.Uint(), r.String()
+	}
 	if err := r.Done(); err != nil {
 		return err
 	}
@@ -367,7 +384,7 @@ const runMark = ".run-"
 // removal of the schedule.
 func (s *State) RunAt(t *TaskRecord) int64 {
 	i := strings.LastIndex(t.ID, runMark)
-	if i < 0 || t.Parent != "" || s.Schedule(t.ID[:i]) == nil {
+	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
 		return 0
 	}
 	return (t.Submitted + s.Shift) / second * second
@@ -396,6 +413,7 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 	if s.reserveIsUsed() && s.addsToBacklog(t) {
 		return s.lackOfMemory(x.By)
 	}
+	t.scheduled = true
 	return s.submit(s.withoutCode(t), x.By) // the schedule can be older than the deployment
 }
 
@@ -431,9 +449,10 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 func (s *State) fireAt(x *Schedule, at int64) Result {
 	t := *x.Task
 	t.ID = TickID(x.Name, at)
-	switch r := s.submitScheduled(x, &t); {
+	switch r := s.submitForTime(x, &t, at); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
+		x.noteSkip(s.Level)
 	case r.Code == Duplicate && s.Task(t.ID).By != x.By:
 		x.Problem = fmt.Sprintf("%s: a task of another token has this ID", t.ID)
 	case r.Code == OK, r.Code == Duplicate: // Duplicate: a removed schedule of this name submitted the task

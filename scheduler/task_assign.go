@@ -1,11 +1,15 @@
 package scheduler
 
-import "farm/scheduler/internal/placement"
+import (
+	"farm/internal/work/source"
+	"farm/scheduler/internal/placement"
+)
 
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	s.namespaces.countLine(n) // each change of a line ends here, unless a transaction joins it
+	s.updatePulled(n)
 	if n.gone || n.running == len(n.tasks) {
 		return
 	}
@@ -38,6 +42,9 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	d := s.limitsOf(t)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
 	d.Pool = t.deployedPool()
+	if side := t.ownSide(s.Level); side != 0 {
+		d.Share = t.shareIn(side)
+	}
 	t.placing.Owner = t
 	s.placement.Join(&t.placing, d)
 }
@@ -168,7 +175,8 @@ func (s *State) placeNamespace(n *NamespaceRecord, w *Worker) {
 }
 
 // assignMore assigns more tasks of a namespace to its holder. It stops at the limit for tasks
-// in advance, and at a task that has limits, needs no worker, or needs another one.
+// in advance, and at a task that has limits, needs no worker, or needs another one. It also
+// stops if another side has the next turn, see deployment_turns.go.
 func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.workers.get(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.aheadFor(n.tasks[0]) && n.tasks[n.running].Kind == Run {
@@ -177,6 +185,9 @@ func (s *State) assignMore(n *NamespaceRecord) {
 			return
 		}
 		if n.running > 0 && !s.mayGetInAdvance(w, t) {
+			return
+		}
+		if n.running > 0 && w.place.OwesSlot(&n.tasks[0].placing, t.Priority) {
 			return
 		}
 		n.running++
@@ -194,7 +205,7 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 	if s.Level < Transactions {
 		return true
 	}
-	if t.isNamedTimer() { // a task before it can still replace it
+	if t.Source() == source.NamedTimer { // a task before it can still replace it
 		return false
 	}
 	if t.placing.Pool() != before.placing.Pool() { // they would share a slot

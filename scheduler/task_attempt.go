@@ -49,7 +49,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 			children, r = s.outputsAllowed(t, c, rerun)
 		}
 		if r.Code != OK {
-			cause = r.Code.String() + refusalMark + r.Detail
+			cause = r.Code.String() + kindMark + r.Detail
 		}
 	}
 	if r.Code == Missing {
@@ -151,6 +151,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.countDiscarded(t, c.Discarded)
 		if c.Removes {
 			s.remarkOnRemoval(t, t.Namespace)
+			s.remarkOnEndedRequests(t, t.Namespace)
 		}
 		s.finish(t, Succeeded, c.Outcome)
 		if c.Removes {
@@ -170,7 +171,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.returnElsewhere(t, c.Cause)
 	default:
 		t.Failures++
-		t.addCause(c.Cause)
+		t.addFailure(decodeFailure(c.Cause), c.Cause)
 		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
 			t.inputsDone = 0
 			t.keepOutcome(c.Outcome, s.Level)

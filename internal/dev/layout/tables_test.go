@@ -80,10 +80,11 @@ var groups = []place{
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: ".", uses: []string{"internal/run/program/host", "internal/base/text/plainjson"}, tests: []string{"engine/cell"}},
-	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"}, tests: []string{"internal/taskopts"}},
+	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"},
+		tests: []string{"api", "internal/taskopts", "replica/apiconv", "replica/validate", "scheduler"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/source", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
@@ -115,7 +116,7 @@ var places = []place{
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/base/net/ports"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
-	{pkg: "dashboard", uses: []string{"tasks", "internal/base/sys/headroom", "internal/work/remark", "internal/work/straggler", "internal/work/wording", "internal/command/argv", "internal/work/names", "internal/base/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks", "internal/base/sys/headroom", "internal/work/awaited", "internal/work/source", "internal/work/remark", "internal/work/straggler", "internal/work/wording", "internal/command/argv", "internal/work/names", "internal/base/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/run/sandbox"}},

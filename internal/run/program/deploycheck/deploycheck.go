@@ -137,17 +137,17 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	}
 }
 
-// isOfSeventhRelease reports whether that release has described a struct.
-func isOfSeventhRelease(s schema.Struct) bool {
+// isOfRelease07 reports whether release 0.7 has described a struct.
+func isOfRelease07(s schema.Struct) bool {
 	return !slices.ContainsFunc(s.Methods, func(m schema.Method) bool { return m.Signature != "" })
 }
 
 func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
-	if isOfSeventhRelease(*now) && !isOfSeventhRelease(old) {
+	if isOfRelease07(*now) && !isOfRelease07(old) {
 		c.linkedPackage = strings.SplitAfter(c.Types[now.Fields].Text, ".")[0]
 	}
 	c.oldPackage = strings.SplitAfter(c.Types[old.Fields].Text, ".")[0]
-	c.linkedAll = !isOfSeventhRelease(old)
+	c.linkedAll = !isOfRelease07(old)
 	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
 	c.compareSpare(now.Name)
 	for _, f := range c.Types[now.Fields].Fields {
