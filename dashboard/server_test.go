@@ -258,7 +258,7 @@ func TestShownCommandsWork(t *testing.T) {
 	f := sharedFarm(t)
 	u := f.signIn(t, f.nodes.Token())
 	all := filterForm{"state": "failed", "since": "24h", "until": "2026-01-31T12:00:00Z", "label": "a=b,c=d", "error": "it's", "by": "x.3f9a12c4"}
-	all["method"] = "Account.Deposit"
+	all["method"], all["source"] = "Account.Deposit", "timer"
 	for _, field := range filterFields {
 		all[field.Name] = cmp.Or(all[field.Name], "x")
 	}
