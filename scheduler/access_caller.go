@@ -82,7 +82,7 @@ func isScheduledID(id string) bool {
 	const form = ".20261127T023000Z"
 	if len(id) > len(form) {
 		end := id[len(id)-len(form):]
-		if strings.Map(withoutDigit, end) == ".TZ" && end[0] == '.' {
+		if end[0] == '.' && strings.Map(withoutDigit, end) == ".TZ" {
 			return true
 		}
 	}
