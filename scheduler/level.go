@@ -19,7 +19,7 @@ import "farm/internal/wire"
 //
 // A build refuses states, snapshots and log entries above NewestLevel before it changes anything.
 const (
-	// FirstLevel is the level of a new state. It has all rules of release bd744d1.
+	// FirstLevel is the level of a new state. It has all rules of release 0.1.
 	FirstLevel = 1
 	// NewestLevel is the highest level that this build supports. No release has it yet.
 	NewestLevel = 9
@@ -314,6 +314,9 @@ const (
 	reportedRequests = 9
 	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
 	sparedTimers = 9
+	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
+	// existing task.
+	describedConflicts = 9
 )
 
 // RaiseLevel raises the feature level.

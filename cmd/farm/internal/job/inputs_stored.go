@@ -14,7 +14,7 @@ import (
 )
 
 // continueAsStored returns the map that continues a job whose files were read with records.ReaderOptions.AsStored, as
-// the third release reads them. It returns nil if the existing job has other inputs than these.
+// release 0.3 reads them. It returns nil if the existing job has other inputs than these.
 func (o *jobOptions) continueAsStored(ctx context.Context, conn *connect.Connection) *tasks.MapRun {
 	if o.inputs.once || o.inputs.sweep.given() {
 		return nil
@@ -31,7 +31,7 @@ func (o *jobOptions) continueAsStored(ctx context.Context, conn *connect.Connect
 
 func (o *jobOptions) tellAsStored() {
 	o.inputs.Streams.Message("job %s continues with its table as an earlier version of farm has read it, which differs from what --preview shows; "+
-		"a job with another --id gets those inputs", o.ID)
+		"a job with another --id gets those inputs, but runs the work a second time", o.ID)
 }
 
 // keepOriginals lets originals hold the unconverted JSON records of a pipe by their positions, until streamAsStored takes them.

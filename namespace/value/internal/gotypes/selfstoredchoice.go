@@ -12,7 +12,7 @@ import (
 // lack fields. A variable needs one form for all values of its type. An argument or a result does not, so it uses such a
 // method only if its fields cannot travel.
 //
-// Programs and clients of the seventh release read a value in which all such types use their methods, or in which no type
+// Programs and clients of release 0.7 read a value in which all such types use their methods, or in which no type
 // stores itself. So a value mixes the two forms only if the methods would lose a field.
 
 // storesItselfUnasked reports whether a plan uses a MarshalBinary for which no tag asks.
@@ -166,11 +166,8 @@ func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(s
 		err = m.decode(c, p, to, warn)
 		warnOfUnaskedMethods(pl.SingleTable().Plans, warn)
 	}
-	lacksText := func(pl *codec.Plan) bool {
-		return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
-	}
 	if codec.Caught(func() { decodeAs(sent) }) != nil {
-		decodeAs(planByFields(own, lacksText))
+		decodeAs(planByFields(own, p.lacksText))
 	}
 	return err
 }
