@@ -241,3 +241,17 @@ func TestSidesFollowFromTheRecords(t *testing.T) {
 		})
 	})
 }
+
+func TestCallBehindItsKeyDelaysNoOtherCall(t *testing.T) {
+	for _, other := range []func(*Submit){withQueueAndKey("", ""), withQueueAndKey("q", ""), withQueueAndKey("q", "b")} {
+		f := newRenewals(t, servedCallers, 1, false)
+		f.step(&SetQueue{Name: "q", KeyConcurrency: new(uint32(5))})
+		f.submit("t", 4, withQueueAndKey("q", "a"))
+		f.submit("charge", 1, withQueueAndKey("q", "a"))
+		f.submit("c", 1, other)
+		f.finish(6)
+		if want := []string{"t0", "c0", "t1", "t2", "t3", "charge0"}; !slices.Equal(f.ended, want) {
+			t.Errorf("the order is %s, want %s", f.ended, want)
+		}
+	}
+}

@@ -1,6 +1,9 @@
 package placement
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Work for which a client waits takes turns with work for which nobody waits. Each of them is a
 // side, and the tasks of a side have shares as the jobs of an owner do (owner.go). If the next
@@ -66,7 +69,11 @@ func (p *Placement) nextOfSides(first *Task, fair bool) *Task {
 		if s == first.Side() {
 			continue
 		}
-		if t := p.nextOf(&p.sides[s].owner, first.priority, fair, mayPass); t != nil && t.turnBefore(best) {
+		t := p.nextOf(&p.sides[s].owner, first.priority, fair, mayPass)
+		if t != nil && p.firstOfKey(t) != t { // the rest of its side need not wait for that key
+			t = cmp.Or(p.firstWithoutKey(s, first.priority), t)
+		}
+		if t != nil && t.turnBefore(best) {
 			best = t
 		}
 	}
@@ -97,6 +104,24 @@ func (p *Placement) firstOfKey(t *Task) *Task {
 		}
 	}
 	return first.best().Task
+}
+
+// firstWithoutKey returns the earliest candidate of a side that has the priority, no key, and no
+// limit of its queue, or nil. Candidates with other keys need no such help, because keys take turns.
+func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
+	var first *Task
+	for _, sub := range p.sides[s].subqueues {
+		b := p.buckets[bucketKey{subqueue: sub}]
+		if b == nil || len(b.candidates) == 0 || !sub.queue.settings.Limits.none() {
+			continue
+		}
+		t := b.best().Task
+		isEarliest := first == nil || t.order < first.order
+		if t.priority == priority && isEarliest && p.isOpen(sub) {
+			first = t
+		}
+	}
+	return first
 }
 
 // OwesSlot reports whether another side has the next turn in the slot of a booked task. No task
