@@ -33,12 +33,9 @@ func checkWorkers(s *State) error {
 		if slices.ContainsFunc(slices.Concat(w.tasks, candidates(s)), func(x *TaskRecord) bool { return x.Requirements() != nil }) {
 			hasRoom = hasRoom && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
-		mayReserve := slices.ContainsFunc(candidates(s), func(x *TaskRecord) bool { return x.Requirements() != nil })
 		for _, c := range candidates(s) {
-			if mayReserve && c.placing.Limited() { // a reservation also keeps a place within the limits
-				continue
-			}
-			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
+			couldStart := s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c)
+			if couldStart && !sharesLimitWithRequest(s, c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
 		}
@@ -52,6 +49,20 @@ func checkWorkers(s *State) error {
 		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.running)
 	}
 	return nil
+}
+
+// sharesLimitWithRequest reports whether another candidate within a limit of t may have reserved
+// a worker. Its reservation also keeps a place within that limit.
+func sharesLimitWithRequest(s *State, t *TaskRecord) bool {
+	name, key := namesOf(t)
+	q := s.queueState(name)
+	return slices.ContainsFunc(candidates(s), func(x *TaskRecord) bool {
+		otherName, otherKey := namesOf(x)
+		inQueue := otherName == name && q.Limits != placement.Limits{}
+		inKey := otherName == name && key != "" && otherKey == key && q.KeyLimits != placement.Limits{}
+		inJob := t.Job != "" && x.Job == t.Job && s.jobs[t.Job].Concurrency > 0
+		return x != t && x.Requirements() != nil && (inQueue || inKey || inJob)
+	})
 }
 
 // candidates returns the tasks that wait for a worker or a limit.
