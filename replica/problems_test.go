@@ -63,7 +63,8 @@ func TestStoppedWorkIsAProblem(t *testing.T) {
 	}
 	stops("retrying")
 
-	c.token(tasks.TokenOptions{Name: "web", Role: tasks.RoleCall, Namespaces: []string{"*"}, Handlers: []string{"A.Pay"}, Lifetime: time.Hour})
+	c.token(tasks.TokenOptions{Name: "web", Role: tasks.RoleCall, Namespaces: []string{"*"}, Handlers: []string{"A.Pay"},
+		Lifetime: 14*24*time.Hour + time.Millisecond})
 	await("token: the calls with token web.")
 	must(admin.RemoveToken(ctx, "web"))
 

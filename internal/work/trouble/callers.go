@@ -4,19 +4,22 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Caller is a token with the role call. A service holds it, so no person sees its expiry coming.
 type Caller struct {
-	Token   string
-	Expires int64
+	Token    string
+	Expires  int64
+	Lifetime time.Duration
 }
 
 // callers adds one problem for all tokens of callers that expire soon, because there can be thousands.
 func (f *finder) callers() {
 	var ending []Caller
 	for _, c := range f.Callers {
-		if c.Expires > f.Now && f.soon(c.Expires) {
+		isShortLived := c.Lifetime <= ExpiryWarning // it would be a problem from its creation on
+		if !isShortLived && c.Expires > f.Now && f.soon(c.Expires) {
 			ending = append(ending, c)
 		}
 	}

@@ -18,8 +18,11 @@ func healthy() Facts {
 			Nodes: []*api.NodeInfo{{Id: "n1", Reachable: true, Applied: MaxLag, Room: 2 << 20, LeastRoom: 1 << 20}, {Id: "n2", Reachable: true}}},
 		Overview: &api.Overview{Queues: []*api.QueueActivity{{Name: "q"}},
 			Waiting: []*api.WaitingGroup{{Queue: "q", Reason: "a worker", Count: 2}, {Queue: "q", Reason: "a change", Count: 1, Blocked: true, Oldest: now - int64(MaxWait)}}},
-		Limits:   []*api.LimitUsage{{Name: "namespace_items", Object: "shop", Used: NearPercent, Max: 100}},
-		Callers:  []Caller{{Token: "web", Expires: now + int64(ExpiryWarning)}, {Token: "old", Expires: now}},
+		Limits: []*api.LimitUsage{{Name: "namespace_items", Object: "shop", Used: NearPercent, Max: 100}},
+		Callers: []Caller{
+			{Token: "web", Expires: now + int64(ExpiryWarning), Lifetime: 2 * ExpiryWarning},
+			{Token: "old", Expires: now, Lifetime: 2 * ExpiryWarning},
+			{Token: "rotated", Expires: now + 1, Lifetime: ExpiryWarning}},
 		IdleJobs: []IdleJob{{ID: "sum", Inputs: 18, For: MaxJobIdle - 1}},
 		Schedules: []*api.Schedule{{Name: "tick", By: "ann", Next: now - int64(MaxOverdue), Problem: "tick.1: task a has the unique key"},
 			{Name: "resting", By: "gone", Paused: true}}}

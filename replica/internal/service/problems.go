@@ -61,7 +61,8 @@ func callers(s *scheduler.State, limited *scheduler.Token) (list []trouble.Calle
 	}
 	for _, t := range s.Tokens() {
 		if t.Role == scheduler.RoleCall && t.Expires != 0 {
-			list = append(list, trouble.Caller{Token: t.ID, Expires: t.Expires + s.Shift})
+			lifetime := time.Duration(t.Expires - t.Created)
+			list = append(list, trouble.Caller{Token: t.ID, Expires: t.Expires + s.Shift, Lifetime: lifetime})
 		}
 	}
 	return list
