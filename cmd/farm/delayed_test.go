@@ -17,5 +17,5 @@ func TestUnchangedTaskIsNamed(t *testing.T) {
 	run("task", "cancel", "later").check(t, 0, "", "")
 	run(submit...).check(t, 0, `{"id":"later","existing":"cancelled"}`+"\n",
 		`farm: no new task, because a cancelled task has this ID: to run the work a second time, use another ID or "farm task retry later"`+"\n")
-	run("task", "retry", "later").check(t, 0, "", "")
+	run("task", "retry", "later").has(t, 0, "task later runs at once")
 }

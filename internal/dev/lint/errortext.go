@@ -44,6 +44,7 @@ var textExceptions = map[string]string{
 	"internal/front/assist.annotate": "TaskError.Message promises positions as LINE:COLUMN",
 	"dashboard.markSource":           "TaskError.Message promises positions as LINE:COLUMN",
 	"scheduler.decodeFailure":        "reports and earlier records have a failure as KIND: DETAIL",
+	"scheduler.withoutLabel":         "it cuts the attempt or the kind off a cause, and decides nothing",
 
 	"worker/internal/runner.NoteWhole": "its field Cause is a code of the type changes.Cause",
 
