@@ -303,6 +303,16 @@ const (
 	// guardedRestores is the level from which a Restore can state the version that it replaces. See namespace_history.go.
 	guardedRestores = 8
 
+	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
+	// existing task.
+	describedConflicts = 9
+	// servedCallers is the level from which waiting callers take turns with timers and messages. See deployment_turns.go.
+	servedCallers = 9
+	// uniqueSchedules is the level from which a schedule measures the period of its unique key between its own times, and
+	// counts the times that it skips for that key. See schedule_unique.go.
+	uniqueSchedules = 9
+	// distantTimes is the level from which start times and deadlines can be a hundred years away. See task_timing.go.
+	distantTimes = 9
 	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
 	// its failure. See task_source.go.
 	recordedSources = 9
@@ -314,9 +324,6 @@ const (
 	reportedRequests = 9
 	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
 	sparedTimers = 9
-	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
-	// existing task.
-	describedConflicts = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -351,6 +358,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	s.endEarlyCancellations()
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
+	}
+	if before < servedCallers && s.Level >= servedCallers {
+		s.beginSides()
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

@@ -42,6 +42,7 @@ func (s *State) detach(c *Detach) Result {
 		return Result{Code: Duplicate}
 	}
 	t.Options.caller |= callerDetached
+	s.updateSide(t)
 	s.touch(t)
 	return Result{Code: OK, Order: t.Order}
 }

@@ -109,6 +109,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
 		{"sources", tillShop.sources},
 		{"other version", tillShop.otherVersion},
+		{"pause", func(s tillShop) { s.deployDuringPause(program) }},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(tillShop{T: t, dir: s.dir, nodes: s.nodes, client: s.client}) })
 	}

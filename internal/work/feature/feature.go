@@ -72,7 +72,8 @@ const (
 	StepUndo     // a restore can state the version that it replaces
 	Following    // a submission can name the task that it follows
 
-	Sources // tasks record why they exist, and whether a client waits
+	DistantTimes // start times and deadlines can be a hundred years away
+	Sources      // tasks record why they exist, and whether a client waits
 
 	count
 )
@@ -147,7 +148,8 @@ var table = [count]struct {
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
 	Following:    {level: 8},
 
-	Sources: {9, "the sources of tasks need", ""},
+	DistantTimes: {9, "a later time needs", ""},
+	Sources:      {9, "the sources of tasks need", ""},
 }
 
 // Level returns the first feature level that has the feature.
