@@ -123,11 +123,16 @@ func noteDetached(ctx context.Context, msg *api.Submit) {
 // hearTimeout limits the time for which noteHeard delays a result.
 const hearTimeout = 5 * time.Second
 
-// noteHeard tells the farm that this client has got a failure which the farm takes for unheard. One
+// needsHearing reports whether the farm takes a failure for unheard until a client says otherwise. One
 // task of a job says nothing about the others, so they all keep what their map has said.
-func (c *Client) noteHeard(ctx context.Context, t *api.Task) {
+func needsHearing(t *api.Task) bool {
 	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
-	if !isUnheard || t.GetJob() != "" || !source.Named(t.GetSource()).NeedsHearing() {
+	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()
+}
+
+// noteHeard tells the farm that this client has got a failure which the farm takes for unheard.
+func (c *Client) noteHeard(ctx context.Context, t *api.Task) {
+	if !needsHearing(t) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, hearTimeout)

@@ -286,8 +286,9 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 			info, err := c.finalResult(ctx, r.GetTask())
 			done(markDuplicate(msg, info), err)
 		}
-		if r.GetTask().GetWhole() != nil || r.GetTask().GetLargeResult() != nil {
-			go finish() // fetching the large result or output needs further calls
+		isLarge := r.GetTask().GetWhole() != nil || r.GetTask().GetLargeResult() != nil
+		if isLarge || needsHearing(r.GetTask()) {
+			go finish() // it makes further calls, whose replies this goroutine must receive
 			return
 		}
 		finish()
@@ -298,7 +299,6 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 // awaitFinal returns the final Info of a task. It waits if the task has not ended.
 func (c *Client) awaitFinal(ctx context.Context, t *api.Task) (*Info, error) {
 	if State(t.GetState()).Final() {
-		c.noteHeard(ctx, t) // an earlier submission can have created the task
 		return c.finalResult(ctx, t)
 	}
 	return c.Wait(ctx, t.GetId())
@@ -310,6 +310,7 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 	if err := c.farm.Complete(ctx, t); err != nil {
 		return nil, err
 	}
+	c.noteHeard(ctx, t) // an earlier submission can have created the task
 	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()

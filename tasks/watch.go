@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/work/awaited"
 	"farm/internal/work/names"
 	"farm/tasks/internal/conn"
 )
@@ -162,6 +163,9 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 		e.Progress = newProgress(m.Progress)
 	case *api.Event_Task:
 		err := w.client.farm.Complete(ctx, m.Task)
+		if awaited.In(ctx) {
+			w.client.noteHeard(ctx, m.Task)
+		}
 		e.Task = newInfo(m.Task)
 		if err != nil {
 			e.Task.Missing = err.Error()

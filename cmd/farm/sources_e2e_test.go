@@ -14,6 +14,7 @@ import (
 // sources lets a task of each source fail, with and without a client that waits, and follows the advice.
 func (s tillShop) sources() {
 	s.sourcesOfCells()
+	s.sourcesOfRepetitions()
 	s.sourcesOfMethods(false)
 	s.sourcesOfMethods(true)
 }
@@ -85,6 +86,22 @@ func (s tillShop) sourcesOfCells() {
 	})
 	s.farm("task", "cancel", "tomorrow").has(s.T, 0)
 	s.farm("task", "retry", "tomorrow").has(s.T, 0, "runs at once")
+}
+
+// sourcesOfRepetitions submits detached tasks again, and this time waits for them.
+func (s tillShop) sourcesOfRepetitions() {
+	const fails, heard = `panic("failed")`, "client unconfirmed"
+	ctx, since := s.Context(), s.now()
+	for _, args := range [][]string{{"submit", "--id", "twice", "-c", fails}, {"exec", "--id", "twice", "twice-a,twice-b", fails}} {
+		s.farm(slices.Concat(args[:1], []string{"--detach"}, args[1:])...).has(s.T, 0)
+		s.farm(args...).has(s.T, 1)
+	}
+	task, done := tasks.Task{ID: "twice-async", Source: fails}, make(chan struct{})
+	_, err := s.client.Submit(ctx, task)
+	s.must(err)
+	s.must(s.client.RunAsync(ctx, task, func(*tasks.Info, error) { close(done) }))
+	<-done
+	s.wantHearings(since, map[string]string{"twice": heard, "twice-0": heard, "twice-1": heard, task.ID: heard})
 }
 
 func (s tillShop) sourcesOfMethods(panics bool) {

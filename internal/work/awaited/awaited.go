@@ -11,7 +11,7 @@ import (
 
 type key struct{}
 
-// Context returns a context for submissions whose outcomes the caller will pass on to its user.
+// Context returns a context for submissions and watches whose outcomes the caller will pass on to its user.
 func Context(ctx context.Context) context.Context { return context.WithValue(ctx, key{}, true) }
 
 // In reports whether a context comes from Context.

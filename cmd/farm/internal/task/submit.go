@@ -203,7 +203,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		if json {
 			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
 		} else {
-			info, err = out.Follow(ctx, conn.Client, h.ID)
+			info, err = out.Follow(awaited.Context(ctx), conn.Client, h.ID)
 		}
 		stopExplaining()
 	}
