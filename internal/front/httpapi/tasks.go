@@ -174,8 +174,8 @@ func (c *call) answerAfterWait(id string) error {
 	return writeJSON(c.w, http.StatusOK, view.Task(info))
 }
 
-// errUnfinished means that a request must first wait for its task.
-var errUnfinished = errors.New("the task has not ended")
+// errMustWait means that a request must first wait for its task.
+var errMustWait = errors.New("the request must wait for its task")
 
 // showTask reads a finished task within a budget, because its result can be large. A request that waits holds none.
 func showTask(c *call) error {
@@ -185,12 +185,13 @@ func showTask(c *call) error {
 		if err != nil {
 			return nil, err
 		}
-		if c.wait > 0 && !info.State.Final() {
-			return nil, errUnfinished
+		isUnheard := info.State == tasks.Failed && !info.Heard // only a wait hears it
+		if c.wait > 0 && (isUnheard || !info.State.Final()) {
+			return nil, errMustWait
 		}
 		return view.Task(info), nil
 	})
-	if errors.Is(err, errUnfinished) {
+	if errors.Is(err, errMustWait) {
 		return c.answerAfterWait(id)
 	}
 	return err
