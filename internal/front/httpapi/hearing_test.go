@@ -17,4 +17,8 @@ func testHearing(t *testing.T, u user) {
 	wantHeard("heard", false)
 	u.send("GET tasks/heard?wait=2m", "", 200, `"state":"failed"`)
 	wantHeard("heard", true)
+
+	const failing, call = "func F(n int) int { return 1 / n }", `"call":"F","inputs":[0]`
+	u.send("POST jobs?wait=2m", cell(failing, call, `"id":"heard-job"`), 201, `"state":"failed"`)
+	wantHeard("heard-job.0", true)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/internal/taskopts"
+	"farm/internal/work/awaited"
 	"farm/internal/work/finding"
 	"farm/tasks"
 )
@@ -114,6 +115,9 @@ func (c *call) receiveJob() (string, error) {
 	done, err := c.compareWithJob(ctx, run, &spec)
 	if err != nil || done {
 		return run.ID, err
+	}
+	if c.wait > 0 {
+		ctx = awaited.Context(ctx)
 	}
 	_, err = run.Submit(ctx)
 	switch {

@@ -14,6 +14,7 @@ import (
 	"farm/engine/cell"
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/front/console"
+	"farm/internal/work/awaited"
 	"farm/internal/work/feature"
 	"farm/internal/work/wording"
 	"farm/namespace"
@@ -197,7 +198,7 @@ func (r *run) submitJob(m *mapping, note mapNote, continued bool) error {
 	for i, part := range m.inputs {
 		inputs[i] = mapElement{i, part}
 	}
-	job, err := r.conn.Map(spec, tasks.Values(inputs)).Submit(r.work)
+	job, err := r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
 	if err == nil && continued && job.Failed+job.FoldFailed > 0 {
 		_, err = r.conn.JobHandle(note.Job).Retry(r.work)
 	}

@@ -102,6 +102,11 @@ func TestGoodResultsOfAFailedMap(t *testing.T) {
 	for range 2 {
 		c.fails(drawCell, "draw(numbers[2]) failed", "%partial values, positions = draws")
 	}
+	f, notebook := sharedFarm(t), strings.Fields(c.run("%ns").text())[2]
+	job := must(readNotes(t.Context(), f.Namespace(notebook+notesMark)))(t).Maps["draws"].Job
+	if unheard := must(f.List(t.Context(), tasks.Filter{Job: job, State: tasks.Unheard}))(t); len(unheard) > 0 {
+		t.Errorf("farm advises a retry of %s, whose failure the notebook has shown", unheard[0].ID)
+	}
 	c.fails("draws", "undefined")
 	c.run("%partial good, at = draws")
 	c.shows("fmt.Sprint(show(good), at)", `"2 4 [0 1]"`)

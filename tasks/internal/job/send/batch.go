@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/awaited"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/check"
@@ -155,7 +156,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
-	msg.Awaited = !b.plan.Detached
+	msg.Awaited = !b.plan.Detached || awaited.In(ctx)
 	b.plan.Attachments.AskForAttributes(msg, b.sharedHasTwin)
 	cargo.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {
