@@ -98,16 +98,14 @@ func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, erro
 			yield("", err)
 			return
 		}
-		timers := 0
+		cancelled := map[source.Source]int{}
 		c.changeTasks(ctx, "cancel", ids, func(id string, err error) bool {
-			if err == nil && sources[id] == source.Timer {
-				timers++
+			if err == nil {
+				cancelled[sources[id]]++
 			}
 			return yield(id, err)
 		})
-		if timers > 0 {
-			remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", timers))
-		}
+		remarkOnCancelled(ctx, cancelled)
 	}
 }
 
@@ -149,7 +147,19 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 			yield("", err)
 			return
 		}
-		c.changeTasks(ctx, "drop", dependenciesFirst(list), yield)
+		isReply, replies := map[string]bool{}, 0
+		for _, t := range list {
+			isReply[t.id] = t.source == source.Reply && !t.final // a final reply has ended with its object
+		}
+		c.changeTasks(ctx, "drop", dependenciesFirst(list), func(id string, err error) bool {
+			if err == nil && isReply[id] {
+				replies++
+			}
+			return yield(id, err)
+		})
+		if replies > 0 {
+			remark.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))
+		}
 	}
 }
 

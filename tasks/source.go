@@ -48,3 +48,14 @@ func (c *Client) remarkOnEarlyRetries(ctx context.Context, sources []source.Sour
 		remark.Tell(ctx, fmt.Sprintf("delayed tasks (%d) run at once, and not at their start times", len(sources)-kept))
 	}
 }
+
+// remarkOnCancelled names the cancelled tasks on which objects count, given the number for each source.
+// A cancelled task is no problem in the status, so nothing else would show what these objects lack.
+func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
+	if n := cancelled[source.Timer]; n > 0 {
+		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
+	}
+	if n := cancelled[source.Reply]; n > 0 {
+		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include replies (%d), for which their objects wait for ever unless you retry them", n))
+	}
+}

@@ -127,6 +127,8 @@ func (s tillShop) sourcesOfMethods(panics bool) {
 		i := slices.IndexFunc(overview.Queues, func(q tasks.QueueActivity) bool { return q.Name == tasks.DefaultQueue })
 		s.equal("sleeping tasks", overview.Queues[i].Sleeping, 1)
 		s.farm("ns", "export", own, "till.farm").has(s.T, 0, "2 open requests")
+		s.farm("task", "cancel", "--ns", own).has(s.T, 0, "include replies (1)")
+		s.farm("task", "remove", "--ns", own, "--state", "cancelled").has(s.T, 0, "include replies (1)")
 	}
 	s.farm("ns", "remove", "--cancel", own).has(s.T, 0, own+"/6 (for Till.FailReply)")
 }
