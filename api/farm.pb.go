@@ -9385,7 +9385,7 @@ type WaitingGroup struct {
 	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"`    // submission of that task
 	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`      // the tasks do not start until somebody acts
 	Blocked       bool                   `protobuf:"varint,10,opt,name=blocked,proto3" json:"blocked,omitempty"` // the tasks wait for the condition of farm.Wait
-	Timers        uint64                 `protobuf:"varint,980,opt,name=timers,proto3" json:"timers,omitempty"`  // those of the tasks that are timers of objects
+	Timers        uint64                 `protobuf:"varint,980,opt,name=timers,proto3" json:"timers,omitempty"`  // those of the tasks that are timers of objects, or their replies
 	Held          bool                   `protobuf:"varint,1202,opt,name=held,proto3" json:"held,omitempty"`     // the tasks belong to held jobs
 	Cause         string                 `protobuf:"bytes,1691,opt,name=cause,proto3" json:"cause,omitempty"`    // code of the reason for the oldest task
 	unknownFields protoimpl.UnknownFields

@@ -94,7 +94,7 @@ func (o *overviewer) addLive(live *census) {
 		}
 		g := groups[key]
 		g.Count += c.tasks
-		if c.source == source.Timer || c.source == source.NamedTimer {
+		if c.source == source.Timer || c.source.Tied() {
 			g.Timers += c.tasks
 		}
 		if oldest.at < g.Oldest {

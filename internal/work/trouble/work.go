@@ -40,7 +40,7 @@ func (f *finder) waitingTasks() {
 		case paused[g.Queue]:
 			kind, remedy = Paused, `continue with "farm queue resume `+g.Queue+`"`
 		case g.Timers > 0:
-			remedy = "start a worker that fits, or end the draining of one: objects need the timers among these tasks"
+			remedy = "start a worker that fits, or end the draining of one: objects need the timers or replies among these tasks"
 		}
 		f.add(kind, g.Queue+": "+g.Reason, remedy, "in queue %s, %s for %s", g.Queue, tasksThat(g.Count, "waits", "wait"), g.Reason).Task = g.Task
 	}
