@@ -47,13 +47,12 @@ func (s *State) detach(c *Detach) Result {
 	return Result{Code: OK, Order: t.Order}
 }
 
-// hear leaves a retried task unheard: whoever waits for it is repairing it, and may need a second try.
 func (s *State) hear(c *Hear) Result {
 	t := s.Task(c.ID)
 	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard || !t.Source().NeedsHearing() {
 		return Result{Code: Duplicate}
 	}
-	if wasRetried := t.timing().request != nil; wasRetried || t.facts.source == 0 {
+	if t.facts.source == 0 { // a record of an earlier level has no place for the mark
 		return Result{Code: Duplicate}
 	}
 	t.facts.awaited = true // the record keeps its size, and the task stays parked

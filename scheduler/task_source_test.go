@@ -61,9 +61,10 @@ func TestHearingAfterTheFailure(t *testing.T) {
 	s.want(OK, s.admin, &Hear{"read", s.state.Task("read").Order})
 	s.want(OK, s.admin, &Retry{ID: "repaired", Request: "1"})
 	s.report("repaired", Complete{Status: Failure, Cause: panicked})
-	s.want(Duplicate, s.admin, &Hear{"repaired", s.state.Task("repaired").Order})
-	wantHearing(s, "read", source.Unconfirmed)
 	wantHearing(s, "repaired", source.Unheard)
+	s.want(OK, s.admin, &Hear{"repaired", s.state.Task("repaired").Order})
+	wantHearing(s, "read", source.Unconfirmed)
+	wantHearing(s, "repaired", source.Unconfirmed)
 }
 
 func TestRetryKeepsTheStartOfAnObjectsTimer(t *testing.T) {

@@ -60,12 +60,12 @@ func (k *expectedTask) isHeard() bool {
 }
 
 // followHearing follows a client that has waited for a call after its submission.
-func (c *checker) followHearing(id string) {
-	k := c.findCall(id)
+func (c *checker) followHearing(x *scheduler.Hear) {
+	k := c.findCall(x.ID)
 	if k == nil || k.call.sender != "" || !k.call.hasSource {
 		return
 	}
-	if k.final == scheduler.Failed && k.retries == 0 {
+	if k.final == scheduler.Failed && c.state.Task(k.id).Order == x.Order {
 		k.call.awaited = true
 	}
 }

@@ -106,7 +106,7 @@ func (c *checker) followOperator(cmd scheduler.Command, r scheduler.Result) {
 			c.detached[k.id] = true
 		}
 	case *scheduler.Hear:
-		c.followHearing(x.ID)
+		c.followHearing(x)
 	case *scheduler.Cancel:
 		if k := c.findCall(x.ID); ok && k != nil {
 			k.call.stopped = true

@@ -50,7 +50,7 @@ func (s tillShop) wantHearings(since time.Time, want map[string]string) {
 	s.equal("retried tasks", slices.Sorted(strings.FieldsSeq(retry.out)), slices.Sorted(slices.Values(unheard)))
 	for _, id := range unheard {
 		again, _ := s.client.Wait(s.Context(), id)
-		s.equal("hearing of the retried task "+id, again.Heard, false)
+		s.equal("hearing of the retried task "+id, again.Heard, again.Parent == "" && again.Job == "")
 	}
 }
 
