@@ -3,6 +3,8 @@ package tasks
 import (
 	"context"
 	"errors"
+
+	"farm/internal/work/awaited"
 )
 
 // beginFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
@@ -45,7 +47,8 @@ func (r *MapRun) resetFold(ctx context.Context, source string, farmWaits bool) e
 	}
 	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
 	if farmWaits {
-		_, err := r.c.Submit(ctx, begin)
+		// The job reports a failure. Nobody may advise a retry, which could reset the total of a later job.
+		_, err := r.c.Submit(awaited.Context(ctx), begin)
 		return err
 	}
 	_, err := r.c.Run(ctx, begin)

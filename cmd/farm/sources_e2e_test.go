@@ -77,12 +77,14 @@ func (s tillShop) sourcesOfCells() {
 	s.must(os.WriteFile(filepath.Join(s.dir, "fails.go"), []byte("func f(int) int { "+fails+" }"), 0o600))
 	runProcess(s.T, s.dir, "1\n", "map", "--id", "seen-job", "--call", "f", "fails.go").has(s.T, 1)
 	runProcess(s.T, s.dir, "1\n", "map", "--id", "unseen-job", "--detach", "--call", "f", "fails.go").has(s.T, 0)
+	s.must(os.WriteFile(filepath.Join(s.dir, "fold.go"), []byte("var n = f(0)\nfunc add(i int) { n += i }\nfunc f(int) int { "+fails+" }"), 0o600))
+	runProcess(s.T, s.dir, "1\n", "map", "--id", "seen-fold", "--call", "f", "--fold", "total:add", "fold.go").has(s.T, 1)
 	s.farm("cron", "add", "-c", fails, "failing", "0 0 29 2 *").has(s.T, 0)
 	run := strings.TrimSpace(s.farm("cron", "run-now", "failing").out)
 	s.wantHearings(since, map[string]string{
 		"seen": "client unconfirmed", "seen-run": "client unconfirmed", "seen-wait": "client unconfirmed", "unseen": "client unheard",
 		"seen-late": "delayed unconfirmed", "unseen-late": "delayed unheard", "spawns/1": "subtask unheard",
-		"seen-job.0": "job unconfirmed", "unseen-job.0": "job unheard", run: "schedule unheard",
+		"seen-job.0": "job unconfirmed", "unseen-job.0": "job unheard", run: "schedule unheard", "seen-fold.begin": "client unconfirmed",
 	})
 	s.farm("task", "cancel", "tomorrow").has(s.T, 0)
 	s.farm("task", "retry", "tomorrow").has(s.T, 0, "runs at once")
