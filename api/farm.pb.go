@@ -2617,7 +2617,8 @@ type Submit struct {
 	Detached bool `protobuf:"varint,105,opt,name=detached,proto3" json:"detached,omitempty"`
 	// The client waits for the outcome in a later call, so farm advises no retry after a failure. wait implies it.
 	// Nodes ignore this field below feature level 9.
-	Awaited bool `protobuf:"varint,980,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	Awaited      bool `protobuf:"varint,980,opt,name=awaited,proto3" json:"awaited,omitempty"`
+	ReportsWaits bool `protobuf:"varint,981,opt,name=reports_waits,json=reportsWaits,proto3" json:"reports_waits,omitempty"` // the client sets awaited and sends Hear, unlike those of release 0.8
 	// Labels and handlers that the worker must have, sorted: "label:key=value", "handler:name".
 	Needs  []string `protobuf:"bytes,10,rep,name=needs,proto3" json:"needs,omitempty"`
 	Queue  string   `protobuf:"bytes,11,opt,name=queue,proto3" json:"queue,omitempty"` // empty: "default"
@@ -2765,6 +2766,13 @@ func (x *Submit) GetDetached() bool {
 func (x *Submit) GetAwaited() bool {
 	if x != nil {
 		return x.Awaited
+	}
+	return false
+}
+
+func (x *Submit) GetReportsWaits() bool {
+	if x != nil {
+		return x.ReportsWaits
 	}
 	return false
 }
@@ -9015,6 +9023,7 @@ type Overview struct {
 	Unheard       *FailureGroup   `protobuf:"bytes,105,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	Unconfirmed   *FailureGroup   `protobuf:"bytes,106,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the calls and requests in this state of SearchTasks, if there are any
 	Awaited       *FailureGroup   `protobuf:"bytes,980,opt,name=awaited,proto3" json:"awaited,omitempty"`         // the other tasks in that state, if there are any
+	Unreported    *FailureGroup   `protobuf:"bytes,981,opt,name=unreported,proto3" json:"unreported,omitempty"`   // the unheard tasks for which a client may have waited without saying so, if there are any
 	Waiting       []*WaitingGroup `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Indexing      bool            `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
 	RetryingTasks uint64          `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
@@ -9113,6 +9122,13 @@ func (x *Overview) GetUnconfirmed() *FailureGroup {
 func (x *Overview) GetAwaited() *FailureGroup {
 	if x != nil {
 		return x.Awaited
+	}
+	return nil
+}
+
+func (x *Overview) GetUnreported() *FailureGroup {
+	if x != nil {
+		return x.Unreported
 	}
 	return nil
 }
@@ -18663,7 +18679,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xae\b\n" +
+	" \x01(\tR\rchangedCommon\"\xd4\b\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18675,7 +18691,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05delay\x18\b \x01(\x03R\x05delay\x12\x12\n" +
 	"\x04wait\x18\t \x01(\bR\x04wait\x12\x1a\n" +
 	"\bdetached\x18i \x01(\bR\bdetached\x12\x19\n" +
-	"\aawaited\x18\xd4\a \x01(\bR\aawaited\x12\x14\n" +
+	"\aawaited\x18\xd4\a \x01(\bR\aawaited\x12$\n" +
+	"\rreports_waits\x18\xd5\a \x01(\bR\freportsWaits\x12\x14\n" +
 	"\x05needs\x18\n" +
 	" \x03(\tR\x05needs\x12\x14\n" +
 	"\x05queue\x18\v \x01(\tR\x05queue\x12\x10\n" +
@@ -19244,7 +19261,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
 	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
 	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
-	"\vGetOverview\"\x95\x05\n" +
+	"\vGetOverview\"\xcd\x05\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -19254,7 +19271,10 @@ const file_farm_proto_rawDesc = "" +
 	"\bfailures\x18\x06 \x03(\v2\x15.farm.v1.FailureGroupR\bfailures\x12/\n" +
 	"\aunheard\x18i \x01(\v2\x15.farm.v1.FailureGroupR\aunheard\x127\n" +
 	"\vunconfirmed\x18j \x01(\v2\x15.farm.v1.FailureGroupR\vunconfirmed\x120\n" +
-	"\aawaited\x18\xd4\a \x01(\v2\x15.farm.v1.FailureGroupR\aawaited\x12/\n" +
+	"\aawaited\x18\xd4\a \x01(\v2\x15.farm.v1.FailureGroupR\aawaited\x126\n" +
+	"\n" +
+	"unreported\x18\xd5\a \x01(\v2\x15.farm.v1.FailureGroupR\n" +
+	"unreported\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
 	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
 	"\x0eretrying_tasks\x18\t \x01(\x04R\rretryingTasks\x121\n" +
@@ -20565,167 +20585,168 @@ var file_farm_proto_depIdxs = []int32{
 	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
 	93,  // 175: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
 	93,  // 176: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	94,  // 177: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	93,  // 178: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	116, // 179: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	97,  // 180: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	148, // 181: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 182: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	215, // 183: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	157, // 184: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	102, // 185: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	103, // 186: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	156, // 187: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	107, // 188: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	112, // 189: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	113, // 190: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	155, // 191: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	109, // 192: farm.v1.History.versions:type_name -> farm.v1.Version
-	74,  // 193: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	59,  // 194: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	68,  // 195: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	117, // 196: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	116, // 197: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	115, // 198: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	114, // 199: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	126, // 200: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	135, // 201: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 202: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	191, // 203: farm.v1.Status.security:type_name -> farm.v1.Security
-	123, // 204: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	121, // 205: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	122, // 206: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	134, // 207: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	183, // 208: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	124, // 209: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	127, // 210: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	147, // 211: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	147, // 212: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	136, // 213: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	139, // 214: farm.v1.Event.output:type_name -> farm.v1.Output
-	140, // 215: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	74,  // 216: farm.v1.Event.task:type_name -> farm.v1.Task
-	146, // 217: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	153, // 218: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	152, // 219: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	152, // 220: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	139, // 221: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	140, // 222: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	145, // 223: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	142, // 224: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	144, // 225: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	156, // 226: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 227: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	156, // 228: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 229: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	152, // 230: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	147, // 231: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	216, // 232: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 233: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	155, // 234: farm.v1.Complete.put:type_name -> farm.v1.Item
-	77,  // 235: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 236: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	171, // 237: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	172, // 238: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	177, // 239: farm.v1.Complete.access:type_name -> farm.v1.Access
-	154, // 240: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	156, // 241: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	148, // 242: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	156, // 243: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	156, // 244: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	158, // 245: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	156, // 246: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	156, // 247: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	156, // 248: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	156, // 249: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	156, // 250: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 251: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 252: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 253: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	166, // 254: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	167, // 255: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	168, // 256: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	152, // 257: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	152, // 258: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	152, // 259: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	152, // 260: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	143, // 261: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	167, // 262: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	59,  // 263: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	173, // 264: farm.v1.Assign.load:type_name -> farm.v1.Load
-	174, // 265: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	156, // 266: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	169, // 267: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	170, // 268: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	147, // 269: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	157, // 270: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	156, // 271: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 272: farm.v1.Load.items:type_name -> farm.v1.Item
-	175, // 273: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 274: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	176, // 275: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 276: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	176, // 277: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	178, // 278: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 279: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 280: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	177, // 281: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 282: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	176, // 283: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	176, // 284: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	182, // 285: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 286: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 287: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	183, // 288: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	183, // 289: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 290: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	192, // 291: farm.v1.Security.token:type_name -> farm.v1.Token
-	192, // 292: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	192, // 293: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	201, // 294: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 295: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 296: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 297: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	206, // 298: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 299: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 300: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 301: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 302: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 303: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 304: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 305: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 306: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 307: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 308: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	184, // 309: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	185, // 310: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	187, // 311: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	186, // 312: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	189, // 313: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 314: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 315: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 316: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	207, // 317: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 318: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 319: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 320: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 321: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 322: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 323: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 324: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 325: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 326: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 327: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 328: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	188, // 329: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	188, // 330: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	188, // 331: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	190, // 332: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	314, // [314:333] is the sub-list for method output_type
-	295, // [295:314] is the sub-list for method input_type
-	295, // [295:295] is the sub-list for extension type_name
-	295, // [295:295] is the sub-list for extension extendee
-	0,   // [0:295] is the sub-list for field type_name
+	93,  // 177: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	94,  // 178: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	93,  // 179: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	116, // 180: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	97,  // 181: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	148, // 182: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 183: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	215, // 184: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	157, // 185: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	102, // 186: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	103, // 187: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	156, // 188: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	107, // 189: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	112, // 190: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	113, // 191: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	155, // 192: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	109, // 193: farm.v1.History.versions:type_name -> farm.v1.Version
+	74,  // 194: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	59,  // 195: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	68,  // 196: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	117, // 197: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	116, // 198: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	115, // 199: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	114, // 200: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	126, // 201: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	135, // 202: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 203: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	191, // 204: farm.v1.Status.security:type_name -> farm.v1.Security
+	123, // 205: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	121, // 206: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	122, // 207: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	134, // 208: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	183, // 209: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	124, // 210: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	127, // 211: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	147, // 212: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	147, // 213: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	136, // 214: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	139, // 215: farm.v1.Event.output:type_name -> farm.v1.Output
+	140, // 216: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	74,  // 217: farm.v1.Event.task:type_name -> farm.v1.Task
+	146, // 218: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	153, // 219: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	152, // 220: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	152, // 221: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	139, // 222: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	140, // 223: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	145, // 224: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	142, // 225: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	144, // 226: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	156, // 227: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 228: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	156, // 229: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	152, // 230: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	152, // 231: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	147, // 232: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	216, // 233: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 234: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	155, // 235: farm.v1.Complete.put:type_name -> farm.v1.Item
+	77,  // 236: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 237: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	171, // 238: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	172, // 239: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	177, // 240: farm.v1.Complete.access:type_name -> farm.v1.Access
+	154, // 241: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	156, // 242: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	148, // 243: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	156, // 244: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	156, // 245: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	158, // 246: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	156, // 247: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	156, // 248: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	156, // 249: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	156, // 250: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	156, // 251: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 252: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 253: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 254: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	166, // 255: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	167, // 256: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	168, // 257: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	152, // 258: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	152, // 259: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	152, // 260: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	152, // 261: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	143, // 262: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	167, // 263: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	59,  // 264: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	173, // 265: farm.v1.Assign.load:type_name -> farm.v1.Load
+	174, // 266: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	156, // 267: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	169, // 268: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	170, // 269: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	147, // 270: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	157, // 271: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	156, // 272: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	155, // 273: farm.v1.Load.items:type_name -> farm.v1.Item
+	175, // 274: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	152, // 275: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	176, // 276: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	155, // 277: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	176, // 278: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	178, // 279: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	46,  // 280: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	155, // 281: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	177, // 282: farm.v1.Commit.access:type_name -> farm.v1.Access
+	45,  // 283: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	176, // 284: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	176, // 285: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	182, // 286: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	105, // 287: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 288: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	183, // 289: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	183, // 290: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 291: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	192, // 292: farm.v1.Security.token:type_name -> farm.v1.Token
+	192, // 293: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	192, // 294: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	201, // 295: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 296: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 297: farm.v1.Farm.One:input_type -> farm.v1.Call
+	137, // 298: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	206, // 299: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	141, // 300: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	149, // 301: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	151, // 302: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	159, // 303: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	161, // 304: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	163, // 305: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	128, // 306: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	163, // 307: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	130, // 308: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	132, // 309: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	184, // 310: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	185, // 311: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	187, // 312: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	186, // 313: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	189, // 314: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 315: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 316: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	138, // 317: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	207, // 318: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	165, // 319: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	150, // 320: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	151, // 321: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	160, // 322: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	162, // 323: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	164, // 324: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	129, // 325: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	164, // 326: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	131, // 327: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	133, // 328: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	126, // 329: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	188, // 330: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	188, // 331: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	188, // 332: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	190, // 333: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	315, // [315:334] is the sub-list for method output_type
+	296, // [296:315] is the sub-list for method input_type
+	296, // [296:296] is the sub-list for extension type_name
+	296, // [296:296] is the sub-list for extension extendee
+	0,   // [0:296] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

@@ -108,7 +108,8 @@ const (
 	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
 	cmdAwaited          = 192 // nothing, then a Submit with Awaited
 	cmdHear             = 193
-	cmdNewest           = cmdHear
+	cmdUnreported       = 194 // nothing, then a Submit with Unreported
+	cmdNewest           = cmdUnreported
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -129,6 +130,8 @@ type Submit struct {
 	Follows string
 	// Awaited means that the client waits for the outcome. It needs feature level 9.
 	Awaited bool
+	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs feature level 9.
+	Unreported bool
 
 	tie       *tie // not encoded, see tiedSubmits
 	scheduled bool // not encoded: a schedule submits the task
@@ -354,6 +357,8 @@ func (c *FoundCluster) AppendTo(b []byte) []byte {
 func (c *Submit) AppendTo(b []byte) []byte {
 	if c.Awaited {
 		b = append(b, cmdAwaited)
+	} else if c.Unreported {
+		b = append(b, cmdUnreported)
 	}
 	if c.Follows != "" {
 		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
@@ -661,8 +666,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
-	case cmdAwaited:
-		return decodeAwaited(r)
+	case cmdAwaited, cmdUnreported:
+		return decodeAwaited(r, t)
 	case cmdFollowing:
 		return decodeFollowing(r)
 	case cmdParts:

@@ -80,7 +80,8 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
-	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing || t == cmdAwaited {
+	precedesCount := t == cmdFollowing || t == cmdAwaited || t == cmdUnreported
+	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || precedesCount {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)

@@ -26,13 +26,13 @@ func (c *Hear) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdHear), c.ID), c.Order)
 }
 
-// decodeAwaited reads a Submit after the type byte cmdAwaited.
-func decodeAwaited(r *wire.Reader) (Command, error) {
+// decodeAwaited reads a Submit after the type byte cmdAwaited or cmdUnreported.
+func decodeAwaited(r *wire.Reader, kind byte) (Command, error) {
 	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitWith, cmdCounted, cmdFollowing)
 	if err != nil {
 		return nil, err
 	}
-	c.Awaited = true
+	c.Awaited, c.Unreported = kind == cmdAwaited, kind == cmdUnreported
 	return c, nil
 }
 
@@ -61,4 +61,11 @@ func (s *State) hear(c *Hear) Result {
 		o.Heard(t)
 	}
 	return Result{Code: OK, Order: t.Order}
+}
+
+// Unreported reports whether a failure is unheard although a client may have waited for it. Earlier
+// levels record no waits, and earlier clients do not report all of them.
+func (t *TaskRecord) Unreported() bool {
+	isUnknown := t.facts.source == 0 || t.facts.unreported
+	return isUnknown && t.Hearing() == source.Unheard && t.Source().NeedsHearing()
 }

@@ -16,9 +16,10 @@ import (
 
 // taskFacts has the keys to the table of package source. The zero value means that a task has none recorded.
 type taskFacts struct {
-	source  source.Source
-	awaited bool // a client has waited; calls and requests have their own marks, see isAwaited
-	failure failure
+	source     source.Source
+	awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
+	unreported bool // see Submit.Unreported
+	failure    failure
 }
 
 // failure is the kind of the newest cause of a task.
@@ -30,11 +31,24 @@ type failure struct {
 // factsVersion is the mark before the rest of the record of a task with taskFacts.
 const factsVersion = 100
 
+// The values of the byte that says whether a client has waited.
+const (
+	notWaited byte = iota
+	surelyWaited
+	mayHaveWaited
+)
+
 func (f taskFacts) append(b []byte) []byte {
 	if f.source == 0 {
 		return b
 	}
-	b = append(wire.AppendBool(append(b, factsVersion, byte(f.source)), f.awaited), byte(f.failure.kind))
+	waited := notWaited
+	if f.awaited {
+		waited = surelyWaited
+	} else if f.unreported {
+		waited = mayHaveWaited
+	}
+	b = append(b, factsVersion, byte(f.source), waited, byte(f.failure.kind))
 	if f.failure.kind == source.Refused {
 		b = append(b, byte(f.failure.code))
 	}
@@ -47,11 +61,14 @@ func readTaskFacts(r *wire.Reader) (f taskFacts, err error) {
 		return f, nil
 	}
 	r.Byte()
-	f.source, f.awaited, f.failure.kind = source.Source(r.Byte()), r.Bool(), source.Failure(r.Byte())
+	f.source = source.Source(r.Byte())
+	waited := r.Byte()
+	f.awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
+	f.failure.kind = source.Failure(r.Byte())
 	if f.failure.kind == source.Refused {
 		f.failure.code = Code(r.Byte())
 	}
-	if !f.source.Known() || f.failure.kind > source.Refused {
+	if !f.source.Known() || waited > mayHaveWaited || f.failure.kind > source.Refused {
 		return f, wire.ErrCorrupt
 	}
 	return f, nil
@@ -83,6 +100,7 @@ func (s *State) recordSource(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		awaited = t.Job != "" && t.Job == parent.Job && parent.facts.awaited
 	}
 	t.facts = taskFacts{source: t.classify(c.scheduled, startsLate), awaited: awaited}
+	t.facts.unreported = c.Unreported && !awaited
 }
 
 // factsInJob returns the facts of a fold, part or replacement of a job's task.

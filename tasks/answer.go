@@ -116,7 +116,7 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 
 // noteDetached says in a request that does not wait whether an interface of farm will wait for the task.
 func noteDetached(ctx context.Context, msg *api.Submit) {
-	msg.Awaited = awaited.In(ctx)
+	msg.Awaited, msg.ReportsWaits = awaited.In(ctx), true
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
 }
 

@@ -45,6 +45,7 @@ func (s tillShop) wantHearings(since time.Time, want map[string]string) {
 	for id, hearing := range want {
 		s.equal("task "+id, got[id], hearing)
 	}
+	s.equal("doubt about older clients", strings.Contains(s.farm("status").out, "older client"), false)
 	retry := s.farm("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard")
 	retry.has(s.T, 0)
 	s.equal("retried tasks", slices.Sorted(strings.FieldsSeq(retry.out)), slices.Sorted(slices.Values(unheard)))

@@ -21,6 +21,7 @@ type traits struct {
 	answered bool   // the error of the failed or retrying task is no problem, see scheduler.TaskRecord.Answered
 	source   source.Source
 	hearing  source.Hearing
+	caveat   caveat
 	pooled   bool // the scope lacks the names of the namespaces, see pool.go
 	wait     scheduler.WaitReason
 }
@@ -53,7 +54,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 }
 
 func (x *traits) appendKey(b []byte) []byte {
-	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing)), x.troubled)
+	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing), byte(x.caveat)), x.troubled)
 	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }

@@ -26,6 +26,7 @@ type filter struct {
 	state        scheduler.TaskState
 	retrying     bool
 	hearing      source.Hearing
+	caveat       caveat
 	hasSource    func(source.Source) bool
 	skipsTimers  bool
 	otherThan    scheduler.TaskState
@@ -107,6 +108,8 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
 	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state, f.hasSource != nil && !f.hasSource(x.source):
+		return false
+	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false

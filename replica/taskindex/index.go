@@ -104,6 +104,7 @@ func (d *contents) insert(t *scheduler.TaskRecord) *class {
 	}
 	var buffer [maxNames]name
 	traits := traitsOf(t, scheduler.WaitReason{})
+	traits.caveat = d.caveatOf(t)
 	names := appendNames(buffer[:0], t, traits.cause)
 	c, namespaces := d.addFinished(&traits)
 	size := rowSize(0)

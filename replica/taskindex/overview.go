@@ -154,7 +154,9 @@ func trueFirst(a, b bool) int {
 func (o *overviewer) addFinished() {
 	groups := map[string]*api.FailureGroup{}
 	var calls, awaited uint64
+	var withCaveat [caveats]uint64
 	o.eachVisible(func(c *class, tasks uint64) {
+		withCaveat[c.caveat] += tasks
 		if c.answered {
 			return
 		}
@@ -177,6 +179,7 @@ func (o *overviewer) addFinished() {
 		}
 	})
 	o.addHearings(calls, awaited)
+	o.addCaveats(withCaveat)
 	if len(groups) == 0 {
 		return
 	}

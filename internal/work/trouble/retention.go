@@ -19,7 +19,7 @@ func (f *finder) lostFailures() {
 			whose, selection = "the queues that share one limit", "--all"
 		}
 		remedy := fmt.Sprintf(`correct the cause, and use "farm task retry %s" or "farm task remove %[1]s"; also remove those with --state unconfirmed`, selection+" --state unheard")
-		f.add(Lost, q.Queue, remedy, "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
+		f.add(Lost, q.Queue, remedy+f.doubts(), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
 			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
 	}
 }

@@ -146,13 +146,22 @@ func (f *finder) failedTasks() {
 		remedy = fmt.Sprintf(`"farm task list --state unheard" lists %d of them: %s. --state unconfirmed lists the rest: %s`, unheard, retry, ask)
 	}
 	if unheard+awaited > 0 {
-		addExample(f.add(Failed, "tasks", remedy, "%s failed", tasksThat(unheard+awaited, "has", "have")), groups)
+		addExample(f.add(Failed, "tasks", remedy+f.doubts(), "%s failed", tasksThat(unheard+awaited, "has", "have")), groups)
 	}
 	if calls := o.GetUnconfirmed(); calls != nil {
 		const remedy = `"farm task list --state unconfirmed" lists them: ask their callers, who may have called again, and then remove them`
 		p := f.add(Failed, "calls", remedy, "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
 		addExample(p, []*api.FailureGroup{calls})
 	}
+}
+
+// doubts returns the sentences that must follow each advice to retry the unheard tasks, or "".
+func (f *finder) doubts() (text string) {
+	if g := f.Overview.GetUnreported(); g != nil {
+		text += fmt.Sprintf(". Check first: %s from an older client or feature level (newest: %s), so farm cannot tell "+
+			"whether a client has seen the failure and repeated the work", tasksThat(g.Count, "is", "are"), g.Task)
+	}
+	return text
 }
 
 // addExample adds a task of the largest group to a problem.

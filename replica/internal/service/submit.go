@@ -44,7 +44,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if s.Follows != "" && feature.Following.In(n.store.Level()) {
 		cmd.Follows = s.Follows
 	}
-	cmd.Awaited = s.Awaited && feature.Sources.In(n.store.Level())
+	if feature.Sources.In(n.store.Level()) {
+		cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
+	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {

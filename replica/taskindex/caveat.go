@@ -1,0 +1,36 @@
+package taskindex
+
+import (
+	"farm/api"
+	"farm/scheduler"
+)
+
+// caveat is what an operator must know about a finished task, beyond its state and its hearing.
+type caveat uint8
+
+const (
+	noCaveat   caveat = iota
+	unreported        // see scheduler.TaskRecord.Unreported
+	caveats
+)
+
+func (d *contents) caveatOf(t *scheduler.TaskRecord) caveat {
+	switch {
+	case t.Unreported():
+		return unreported
+	}
+	return noCaveat
+}
+
+// addCaveats describes the tasks with each caveat, given their numbers.
+func (o *overviewer) addCaveats(tasks [caveats]uint64) {
+	describe := func(c caveat) *api.FailureGroup {
+		if tasks[c] == 0 {
+			return nil
+		}
+		g := &api.FailureGroup{Count: tasks[c]}
+		o.findNewest(g, o.selectClasses(&filter{token: o.token, caveat: c}))
+		return g
+	}
+	o.out.Unreported = describe(unreported)
+}
