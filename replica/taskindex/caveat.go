@@ -2,6 +2,7 @@ package taskindex
 
 import (
 	"farm/api"
+	"farm/internal/work/source"
 	"farm/scheduler"
 )
 
@@ -9,13 +10,16 @@ import (
 type caveat uint8
 
 const (
-	noCaveat   caveat = iota
-	unreported        // see scheduler.TaskRecord.Unreported
+	noCaveat      caveat = iota
+	unreported           // see scheduler.TaskRecord.Unreported
+	ofDetachedJob        // the failure is unheard, but farm does not record who reads the results of its job
 	caveats
 )
 
 func (d *contents) caveatOf(t *scheduler.TaskRecord) caveat {
 	switch {
+	case t.Hearing() == source.Unheard && t.Source() == source.Job:
+		return ofDetachedJob
 	case t.Unreported():
 		return unreported
 	}
@@ -33,4 +37,5 @@ func (o *overviewer) addCaveats(tasks [caveats]uint64) {
 		return g
 	}
 	o.out.Unreported = describe(unreported)
+	o.out.OfDetachedJobs = describe(ofDetachedJob)
 }

@@ -45,3 +45,12 @@ func TestAdviceNamesUnreportedWaits(t *testing.T) {
 	f.apply(&scheduler.RemoveTask{ID: "old-level"})
 	wantAdvice(t, f, "Check first", false)
 }
+
+func TestAdviceNamesDetachedJobs(t *testing.T) {
+	for _, detached := range []bool{false, true} {
+		f := newIndexedState(t, scheduler.NewestLevel)
+		f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"}, &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Awaited: !detached})
+		f.apply(f.report("j.0", "panic: no"))
+		wantAdvice(t, f, "Check first: 1 task belongs to jobs (newest: j.0)", detached)
+	}
+}

@@ -161,6 +161,10 @@ func (f *finder) doubts() (text string) {
 		text += fmt.Sprintf(". Check first: %s from an older client or feature level (newest: %s), so farm cannot tell "+
 			"whether a client has seen the failure and repeated the work", tasksThat(g.Count, "is", "are"), g.Task)
 	}
+	if g := f.Overview.GetOfDetachedJobs(); g != nil {
+		text += fmt.Sprintf(". Check first: %s to jobs (newest: %s), whose owners may have read "+
+			"the failure and repeated the work", tasksThat(g.Count, "belongs", "belong"), g.Task)
+	}
 	return text
 }
 
