@@ -9025,6 +9025,7 @@ type Overview struct {
 	Awaited        *FailureGroup   `protobuf:"bytes,980,opt,name=awaited,proto3" json:"awaited,omitempty"`                                       // the other tasks in that state, if there are any
 	Unreported     *FailureGroup   `protobuf:"bytes,981,opt,name=unreported,proto3" json:"unreported,omitempty"`                                 // the unheard tasks for which a client may have waited without saying so, if there are any
 	OfDetachedJobs *FailureGroup   `protobuf:"bytes,982,opt,name=of_detached_jobs,json=ofDetachedJobs,proto3" json:"of_detached_jobs,omitempty"` // the unheard tasks of jobs, if there are any; unreported leaves them out
+	Owed           *FailureGroup   `protobuf:"bytes,983,opt,name=owed,proto3" json:"owed,omitempty"`                                             // the cancelled replies for which objects still wait, if there are any; from feature level 9
 	Waiting        []*WaitingGroup `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Indexing       bool            `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
 	RetryingTasks  uint64          `protobuf:"varint,9,opt,name=retrying_tasks,json=retryingTasks,proto3" json:"retrying_tasks,omitempty"` // unfinished tasks with a failed attempt
@@ -9137,6 +9138,13 @@ func (x *Overview) GetUnreported() *FailureGroup {
 func (x *Overview) GetOfDetachedJobs() *FailureGroup {
 	if x != nil {
 		return x.OfDetachedJobs
+	}
+	return nil
+}
+
+func (x *Overview) GetOwed() *FailureGroup {
+	if x != nil {
+		return x.Owed
 	}
 	return nil
 }
@@ -19269,7 +19277,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
 	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
 	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
-	"\vGetOverview\"\x8f\x06\n" +
+	"\vGetOverview\"\xbb\x06\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -19283,7 +19291,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"unreported\x18\xd5\a \x01(\v2\x15.farm.v1.FailureGroupR\n" +
 	"unreported\x12@\n" +
-	"\x10of_detached_jobs\x18\xd6\a \x01(\v2\x15.farm.v1.FailureGroupR\x0eofDetachedJobs\x12/\n" +
+	"\x10of_detached_jobs\x18\xd6\a \x01(\v2\x15.farm.v1.FailureGroupR\x0eofDetachedJobs\x12*\n" +
+	"\x04owed\x18\xd7\a \x01(\v2\x15.farm.v1.FailureGroupR\x04owed\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
 	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
 	"\x0eretrying_tasks\x18\t \x01(\x04R\rretryingTasks\x121\n" +
@@ -20596,167 +20605,168 @@ var file_farm_proto_depIdxs = []int32{
 	93,  // 176: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
 	93,  // 177: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
 	93,  // 178: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	94,  // 179: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	93,  // 180: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	116, // 181: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	97,  // 182: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	148, // 183: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 184: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	215, // 185: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	157, // 186: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	102, // 187: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	103, // 188: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	156, // 189: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	107, // 190: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	112, // 191: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	113, // 192: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	155, // 193: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	109, // 194: farm.v1.History.versions:type_name -> farm.v1.Version
-	74,  // 195: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	59,  // 196: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	68,  // 197: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	117, // 198: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	116, // 199: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	115, // 200: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	114, // 201: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	126, // 202: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	135, // 203: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 204: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	191, // 205: farm.v1.Status.security:type_name -> farm.v1.Security
-	123, // 206: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	121, // 207: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	122, // 208: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	134, // 209: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	183, // 210: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	124, // 211: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	127, // 212: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	147, // 213: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	147, // 214: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	136, // 215: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	139, // 216: farm.v1.Event.output:type_name -> farm.v1.Output
-	140, // 217: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	74,  // 218: farm.v1.Event.task:type_name -> farm.v1.Task
-	146, // 219: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	153, // 220: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	152, // 221: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	152, // 222: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	139, // 223: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	140, // 224: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	145, // 225: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	142, // 226: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	144, // 227: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	156, // 228: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 229: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	156, // 230: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 231: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	152, // 232: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	147, // 233: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	216, // 234: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 235: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	155, // 236: farm.v1.Complete.put:type_name -> farm.v1.Item
-	77,  // 237: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 238: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	171, // 239: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	172, // 240: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	177, // 241: farm.v1.Complete.access:type_name -> farm.v1.Access
-	154, // 242: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	156, // 243: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	148, // 244: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	156, // 245: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	156, // 246: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	158, // 247: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	156, // 248: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	156, // 249: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	156, // 250: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	156, // 251: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	156, // 252: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 253: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 254: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 255: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	166, // 256: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	167, // 257: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	168, // 258: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	152, // 259: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	152, // 260: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	152, // 261: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	152, // 262: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	143, // 263: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	167, // 264: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	59,  // 265: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	173, // 266: farm.v1.Assign.load:type_name -> farm.v1.Load
-	174, // 267: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	156, // 268: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	169, // 269: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	170, // 270: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	147, // 271: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	157, // 272: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	156, // 273: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 274: farm.v1.Load.items:type_name -> farm.v1.Item
-	175, // 275: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 276: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	176, // 277: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 278: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	176, // 279: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	178, // 280: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 281: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 282: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	177, // 283: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 284: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	176, // 285: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	176, // 286: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	182, // 287: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 288: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 289: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	183, // 290: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	183, // 291: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 292: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	192, // 293: farm.v1.Security.token:type_name -> farm.v1.Token
-	192, // 294: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	192, // 295: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	201, // 296: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 297: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 298: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 299: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	206, // 300: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 301: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 302: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 303: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 304: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 305: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 306: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 307: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 308: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 309: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 310: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	184, // 311: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	185, // 312: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	187, // 313: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	186, // 314: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	189, // 315: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 316: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 317: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 318: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	207, // 319: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 320: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 321: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 322: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 323: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 324: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 325: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 326: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 327: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 328: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 329: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 330: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	188, // 331: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	188, // 332: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	188, // 333: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	190, // 334: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	316, // [316:335] is the sub-list for method output_type
-	297, // [297:316] is the sub-list for method input_type
-	297, // [297:297] is the sub-list for extension type_name
-	297, // [297:297] is the sub-list for extension extendee
-	0,   // [0:297] is the sub-list for field type_name
+	93,  // 179: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	94,  // 180: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	93,  // 181: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	116, // 182: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	97,  // 183: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	148, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 185: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	215, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	157, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	102, // 188: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	103, // 189: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	156, // 190: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	107, // 191: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	112, // 192: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	113, // 193: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	155, // 194: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	109, // 195: farm.v1.History.versions:type_name -> farm.v1.Version
+	74,  // 196: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	59,  // 197: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	68,  // 198: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	117, // 199: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	116, // 200: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	115, // 201: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	114, // 202: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	126, // 203: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	135, // 204: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	37,  // 205: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	191, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
+	123, // 207: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	121, // 208: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	122, // 209: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	134, // 210: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	183, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	124, // 212: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	127, // 213: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	147, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	147, // 215: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	136, // 216: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	139, // 217: farm.v1.Event.output:type_name -> farm.v1.Output
+	140, // 218: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	74,  // 219: farm.v1.Event.task:type_name -> farm.v1.Task
+	146, // 220: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	153, // 221: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	152, // 222: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	152, // 223: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	139, // 224: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	140, // 225: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	145, // 226: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	142, // 227: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	144, // 228: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	156, // 229: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 230: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	156, // 231: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	152, // 232: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	152, // 233: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	147, // 234: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	216, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 236: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	155, // 237: farm.v1.Complete.put:type_name -> farm.v1.Item
+	77,  // 238: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 239: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	171, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	172, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	177, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
+	154, // 243: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	156, // 244: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	148, // 245: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	156, // 246: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	156, // 247: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	158, // 248: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	156, // 249: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	156, // 250: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	156, // 251: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	156, // 252: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	156, // 253: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 254: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 255: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 256: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	166, // 257: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	167, // 258: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	168, // 259: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	152, // 260: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	152, // 261: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	152, // 262: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	152, // 263: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	143, // 264: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	167, // 265: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	59,  // 266: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	173, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
+	174, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	156, // 269: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	169, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	170, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	147, // 272: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	157, // 273: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	156, // 274: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	155, // 275: farm.v1.Load.items:type_name -> farm.v1.Item
+	175, // 276: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	152, // 277: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	176, // 278: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	155, // 279: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	176, // 280: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	178, // 281: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	46,  // 282: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	155, // 283: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	177, // 284: farm.v1.Commit.access:type_name -> farm.v1.Access
+	45,  // 285: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	176, // 286: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	176, // 287: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	182, // 288: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	105, // 289: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 290: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	183, // 291: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	183, // 292: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 293: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	192, // 294: farm.v1.Security.token:type_name -> farm.v1.Token
+	192, // 295: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	192, // 296: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	201, // 297: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 298: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 299: farm.v1.Farm.One:input_type -> farm.v1.Call
+	137, // 300: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	206, // 301: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	141, // 302: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	149, // 303: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	151, // 304: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	159, // 305: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	161, // 306: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	163, // 307: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	128, // 308: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	163, // 309: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	130, // 310: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	132, // 311: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	184, // 312: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	185, // 313: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	187, // 314: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	186, // 315: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	189, // 316: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 317: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 318: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	138, // 319: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	207, // 320: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	165, // 321: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	150, // 322: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	151, // 323: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	160, // 324: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	162, // 325: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	164, // 326: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	129, // 327: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	164, // 328: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	131, // 329: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	133, // 330: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	126, // 331: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	188, // 332: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	188, // 333: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	188, // 334: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	190, // 335: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	317, // [317:336] is the sub-list for method output_type
+	298, // [298:317] is the sub-list for method input_type
+	298, // [298:298] is the sub-list for extension type_name
+	298, // [298:298] is the sub-list for extension extendee
+	0,   // [0:298] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

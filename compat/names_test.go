@@ -30,7 +30,7 @@ var needed = map[string][]string{
 	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
 	"the nodes record and show why a task exists, and who knows of its failure": {
 		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
-		"scheduler.Submit.Unreported", "scheduler.TaskRecord.Unreported",
+		"scheduler.State.Owes", "scheduler.Submit.Unreported", "scheduler.TaskRecord.Unreported",
 	},
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Observer follows the attempts and the finished tasks of a state, so that a node can keep an index
 // of them. The state calls it in the middle of a step. It must change nothing and must not call the
-// state, except for DeploymentOf.
+// state, except for DeploymentOf and Owes.
 type Observer interface {
 	// Reported announces the accepted report of a running task. Unassigned follows for that task.
 	Reported(t *TaskRecord, c *Complete)
@@ -21,8 +21,14 @@ type Observer interface {
 	Removed(id string, finished int64)
 }
 
-// hearingObserver is an Observer that also follows the Hearing of failed tasks.
+// hearingObserver is an Observer that also follows Hearing and Owes, which can change for a finished task.
 type hearingObserver interface{ Heard(t *TaskRecord) }
+
+func (r *retentionStore) announceChange(t *TaskRecord) {
+	if o, ok := r.observer.(hearingObserver); ok {
+		o.Heard(t)
+	}
+}
 
 // Observe sets the only observer. Queries do not use it, so they can run meanwhile.
 func (s *State) Observe(o Observer) {

@@ -185,7 +185,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	switch {
 	case forJob > at.now:
 		r.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
-	case l.kind == listedParked && r.keptForObject(r.task(l.id), at):
+	case (l.kind == listedParked || l.kind == listedLarge) && r.keptForObject(r.task(l.id), at):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + wantedExtension, size: l.size})
 	case at.level >= OrderedFolds && r.needed(l.id, at), l.kind == listedLarge && r.keptForReply(r.task(l.id)):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})

@@ -57,9 +57,7 @@ func (s *State) hear(c *Hear) Result {
 	}
 	t.facts.awaited = true // the record keeps its size, and the task stays parked
 	s.rec.Put("t/"+t.ID, t.append(nil))
-	if o, ok := s.retention.observer.(hearingObserver); ok {
-		o.Heard(t)
-	}
+	s.retention.announceChange(t)
 	return Result{Code: OK, Order: t.Order}
 }
 

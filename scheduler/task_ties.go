@@ -78,7 +78,13 @@ type tieRecords struct{ rec Records }
 func tieKey(namespace, name string) string { return "ot/" + namespace + " " + name }
 func tieCountKey(namespace string) string  { return "on/" + namespace }
 
-func (s *State) ties() tieRecords { return tieRecords{s.rec} }
+// observedTies also tells the observer when an object ceases to wait for a finished task.
+type observedTies struct {
+	tieRecords
+	retention *retentionStore
+}
+
+func (s *State) ties() observedTies { return observedTies{tieRecords{s.rec}, &s.retention} }
 
 // holder returns the ID of the task with a name, or "".
 func (l tieRecords) holder(namespace, name string) string {
@@ -131,20 +137,32 @@ func (l tieRecords) release(t *TaskRecord) {
 }
 
 // clear removes the records of a namespace, and reports whether it had any.
-func (l tieRecords) clear(namespace string) bool {
+func (l observedTies) clear(namespace string) bool {
 	if l.count(namespace) == 0 {
 		return false
 	}
 	keys := []string{tieCountKey(namespace)}
-	l.rec.Scan(tieKey(namespace, ""), "", func(key string, _ []byte) bool {
-		keys = append(keys, key)
+	var holders []string
+	l.rec.Scan(tieKey(namespace, ""), "", func(key string, b []byte) bool {
+		keys, holders = append(keys, key), append(holders, string(b[1:]))
 		return true
 	})
 	for _, key := range keys {
 		l.rec.Delete(key)
 	}
+	for _, id := range holders {
+		if t := l.retention.task(id); t != nil && t.isOwed() {
+			l.retention.announceChange(t)
+		}
+	}
 	return true
 }
+
+// isOwed reports whether a task is cancelled, and of a source for which its object keeps waiting.
+func (t *TaskRecord) isOwed() bool { return t.State == Cancelled && t.Source().Owed() }
+
+// Owes reports whether a task is a cancelled reply for which its object still waits.
+func (s *State) Owes(t *TaskRecord) bool { return t.isOwed() && s.ties().holds(t) }
 
 // endTies ends the named timers and the replies of a namespace that a task removes.
 func (s *State) endTies(namespace string, remover *TaskRecord) {
@@ -183,8 +201,9 @@ func (s *State) tieAllowsRetry(t *TaskRecord) Result {
 // months, so it is much longer than neededExtension.
 const wantedExtension = 3600 * second
 
-// keptForObject reports whether a finished task is a failed named timer or reply that its object still
-// wants, or the request of such a reply. Without the task the object would wait for ever, and unseen.
+// keptForObject reports whether a finished task is a failed named timer, or a failed or cancelled reply,
+// that its object still wants, or the request of such a reply.
+// Without the task the object would wait for ever, and unseen.
 func (r *retentionStore) keptForObject(t *TaskRecord, at moment) bool {
 	if at.level < wantedFailures {
 		return false
@@ -192,5 +211,5 @@ func (r *retentionStore) keptForObject(t *TaskRecord, at moment) bool {
 	if r.keptForReply(t) {
 		t = r.task(t.tie().reply)
 	}
-	return t != nil && t.State == Failed && tieRecords{r.rec}.holds(t)
+	return t != nil && (t.State == Failed || t.isOwed()) && tieRecords{r.rec}.holds(t)
 }

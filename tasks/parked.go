@@ -27,10 +27,7 @@ import (
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
-	var before *api.Task
-	if remark.Wanted(ctx) {
-		before, _ = c.farm.TaskWithOptions(ctx, id) // the retry reports an error better
-	}
+	before := c.taskForRemark(ctx, id)
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
@@ -46,9 +43,11 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // task that has kept files, once its job has ended, which makes room for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
 func (c *Client) Drop(ctx context.Context, id string) error {
+	before := c.taskForRemark(ctx, id)
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
+	remarkOnLoss(ctx, before, "")
 	return nil
 }
 

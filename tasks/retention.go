@@ -42,11 +42,15 @@ func (c *Client) Purge(ctx context.Context, id string) error {
 	if err := c.conn.Require(ctx, feature.Purge); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
+	before := c.taskForRemark(ctx, id)
 	var result error
 	c.changeTasks(ctx, "purge", []string{id}, func(_ string, err error) bool {
 		result = err
 		return true
 	})
+	if result == nil {
+		remarkOnLoss(ctx, before, "")
+	}
 	return result
 }
 

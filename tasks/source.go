@@ -50,7 +50,6 @@ func (c *Client) remarkOnEarlyRetries(ctx context.Context, sources []source.Sour
 }
 
 // remarkOnCancelled names the cancelled tasks on which objects count, given the number for each source.
-// A cancelled task is no problem in the status, so nothing else would show what these objects lack.
 func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Timer]; n > 0 {
 		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
@@ -58,4 +57,27 @@ func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Reply]; n > 0 {
 		remark.Tell(ctx, fmt.Sprintf("the cancelled tasks include replies (%d), for which their objects wait for ever unless you retry them", n))
 	}
+}
+
+// remarkOnLoss says what an object lacks after the cancellation or removal of a task, which can be nil.
+func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
+	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
+		return
+	}
+	switch from := source.Named(t.GetSource()); {
+	case from == source.Timer:
+		remark.Tell(ctx, fmt.Sprintf("task %s is a timer of %s, and does not fire%s", t.GetId(), t.GetNamespace(), condition))
+	case from.Owed():
+		remark.Tell(ctx, fmt.Sprintf("task %s is a reply, for which %s may wait for ever%s", t.GetId(), t.GetNamespace(), condition))
+	}
+}
+
+// taskForRemark returns a task that is about to change. It returns nil if nobody reads remarks, and
+// after an error, which the change reports better.
+func (c *Client) taskForRemark(ctx context.Context, id string) *api.Task {
+	if !remark.Wanted(ctx) {
+		return nil
+	}
+	t, _ := c.farm.TaskWithOptions(ctx, id)
+	return t
 }

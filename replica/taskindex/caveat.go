@@ -2,6 +2,7 @@ package taskindex
 
 import (
 	"farm/api"
+	"farm/internal/work/feature"
 	"farm/internal/work/source"
 	"farm/scheduler"
 )
@@ -13,6 +14,7 @@ const (
 	noCaveat      caveat = iota
 	unreported           // see scheduler.TaskRecord.Unreported
 	ofDetachedJob        // the failure is unheard, but farm does not record who reads the results of its job
+	owed                 // see scheduler.State.Owes
 	caveats
 )
 
@@ -22,6 +24,8 @@ func (d *contents) caveatOf(t *scheduler.TaskRecord) caveat {
 		return ofDetachedJob
 	case t.Unreported():
 		return unreported
+	case d.state.Owes(t):
+		return owed
 	}
 	return noCaveat
 }
@@ -38,4 +42,9 @@ func (o *overviewer) addCaveats(tasks [caveats]uint64) {
 	}
 	o.out.Unreported = describe(unreported)
 	o.out.OfDetachedJobs = describe(ofDetachedJob)
+	var level uint64
+	o.step(func(s *scheduler.State) { level = s.Level })
+	if feature.Sources.In(level) { // lower levels neither keep these tasks nor select them
+		o.out.Owed = describe(owed)
+	}
 }

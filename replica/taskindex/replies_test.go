@@ -7,8 +7,8 @@ import (
 	"farm/scheduler"
 )
 
-// The status advises cancelling a stuck group only if no object needs its tasks.
-func TestWaitingGroupsCountReplies(t *testing.T) {
+// newBankWithRequest lets acct-3 wait for the reply slow/2.
+func newBankWithRequest(t *testing.T) *indexedState {
 	call := func(id, namespace string) *scheduler.Submit {
 		return &scheduler.Submit{ID: id, Namespace: namespace, Kind: scheduler.Run, Body: kinds.WithCallFirst(nil, "A.Pay"),
 			Options: &scheduler.TaskOptions{Work: "program", Needs: []string{"kind:program"}}}
@@ -19,6 +19,25 @@ func TestWaitingGroupsCountReplies(t *testing.T) {
 	c := f.report("slow", "")
 	c.Submits, c.Replies = []*scheduler.Submit{request, reply}, []string{reply.ID}
 	f.apply(c)
+	return f
+}
+
+func TestCancelledReplyIsAProblemWhileItsObjectWaits(t *testing.T) {
+	const problem = "replies that were cancelled (1)"
+	for _, end := range []scheduler.Command{
+		&scheduler.Retry{ID: "slow/2"}, &scheduler.RemoveTask{ID: "slow/2"}, &scheduler.Submit{ID: "drop", Namespace: "acct-3", Kind: scheduler.Drop},
+	} {
+		f := newBankWithRequest(t)
+		f.apply(&scheduler.Cancel{ID: "slow/2"})
+		wantAdvice(t, f, problem, true)
+		f.apply(end)
+		wantAdvice(t, f, problem, false)
+	}
+}
+
+// The status advises cancelling a stuck group only if no object needs its tasks.
+func TestWaitingGroupsCountReplies(t *testing.T) {
+	f := newBankWithRequest(t)
 	var needed uint64
 	for _, g := range f.ask(overviewCall, nil).GetOverview().GetWaiting() {
 		needed += g.Timers

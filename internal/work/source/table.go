@@ -32,6 +32,7 @@ type row struct {
 	awaited, alone hearings
 	keepsStart     bool
 	tied           bool
+	owed           bool
 }
 
 // table is part of the state machine: a change of a released row needs a feature level.
@@ -51,7 +52,7 @@ var table = [...]row{
 	Timer:      {name: "timer", awaited: unheard, alone: unheard, keepsStart: true},
 	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, tied: true},
 	Request:    {name: "request", awaited: hearings{Answer, Answer}, alone: hearings{Unconfirmed, Unheard}, keepsStart: true},
-	Reply:      {name: "reply", awaited: unheard, alone: unheard, tied: true},
+	Reply:      {name: "reply", awaited: unheard, alone: unheard, tied: true, owed: true},
 }
 
 // Hearing returns who knows of a failure. awaited means that somebody has waited for the task.
@@ -80,3 +81,7 @@ func (s Source) KeepsStart() bool { return table[s].keepsStart }
 // Tied reports whether the task is a part of its object. The removal of the object ends it. Until the
 // object ends it, a failed task stays beyond its retention period, and afterwards nobody can retry it.
 func (s Source) Tied() bool { return table[s].tied }
+
+// Owed reports whether the object of a Tied task waits for it even after an operator has cancelled it.
+// The cancelled task then stays, and is a problem, like a failed one.
+func (s Source) Owed() bool { return table[s].owed }

@@ -122,6 +122,10 @@ func (f *finder) failures() {
 		addExample(p, groups)
 	}
 	f.failedTasks()
+	if g := o.GetOwed(); g != nil {
+		const remedy = `find them with "farm task list --state cancelled --source reply", and use "farm task retry"; "farm task remove" gives them up`
+		f.add(Failed, "cancelled replies", remedy, "objects still wait for replies that were cancelled (%d)", g.Count).Task = g.Task
+	}
 }
 
 // failedTasks advises a retry only for the failures that no client has heard. A client that has got an error may have tried again.
