@@ -107,7 +107,7 @@ func (s *State) Memory() LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * keyMemory
-	return s.memory.tasks + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys)
+	return s.memory.tasks + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys) + s.retention.kept.wantedMemory
 }
 
 func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs)*jobMemory) }
@@ -173,6 +173,9 @@ func (s *State) lackOfMemory(token string) Result {
 		remedy = "wait until tasks have ended, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
 	}
 	limit := s.memory.limit
+	if kept := &s.retention.kept; kept.wantedMemory > limit.Bytes/allowancePart {
+		remedy += fmt.Sprintf(`; %d finished tasks count too, because objects still want the timers and replies that "farm status" reports`, kept.wanted.count)
+	}
 	if s.Level < ownBacklogs {
 		return noRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+remedy, limit.Bytes>>20, limit.Node)
 	}

@@ -13,6 +13,7 @@ const (
 	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
 	keyMemory       = 500
 	namespaceMemory = 270
+	keptMemory      = 240 // a finished task that stays for its object; from the level wantedFailures
 	jobMemory       = 4 << 10
 )
 

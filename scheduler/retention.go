@@ -186,7 +186,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	case forJob > at.now:
 		r.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
 	case (l.kind == listedParked || l.kind == listedLarge) && r.keptForObject(r.task(l.id), at):
-		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + wantedExtension, size: l.size})
+		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + wantedExtension, size: l.size, wanted: true})
 	case at.level >= OrderedFolds && r.needed(l.id, at), l.kind == listedLarge && r.keptForReply(r.task(l.id)):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})
 	case l.kind == listedParked || l.isLarge():
@@ -279,7 +279,7 @@ const neededExtension = 60 * second
 func (r *retentionStore) expireSoonest(at moment) bool {
 	k := r.kept.byExpiry[0]
 	if r.keptForObject(r.task(k.id), at) {
-		r.kept.extend(k, max(k.until, at.now)+wantedExtension)
+		r.kept.extendWanted(k, max(k.until, at.now)+wantedExtension)
 		return false
 	}
 	if r.needed(k.id, at) || r.keptForReply(r.task(k.id)) {

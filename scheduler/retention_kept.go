@@ -12,6 +12,10 @@ type keptTasks struct {
 	byID     map[string]*kept
 	byExpiry heap.Heap[*kept]
 	bytes    uint64
+
+	// The wanted tasks never expire, so no limit of this list can bound them. The account of memory does.
+	wanted       amount
+	wantedMemory uint64
 }
 
 // Limits of kept tasks. Below the level RetentionByOutcome, the tasks that would expire next are removed if one is exceeded.
@@ -26,6 +30,7 @@ type kept struct {
 	ended     int64
 	until     int64
 	size      uint64        // result of TaskRecord.retainedBytes
+	wanted    bool          // it stays because of keptForObject
 	heapIndex heap.Position // position in keptTasks.byExpiry
 }
 
@@ -38,18 +43,26 @@ func (k *kept) Before(o *kept) bool {
 
 func (k *kept) Position() *heap.Position { return &k.heapIndex }
 
+// wantedVersion is the format of the record of a wanted task. It has the same fields.
+const wantedVersion = 101
+
 func (k *kept) record() []byte {
-	b := wire.AppendInt([]byte{recordVersion}, k.ended)
+	version := byte(recordVersion)
+	if k.wanted {
+		version = wantedVersion
+	}
+	b := wire.AppendInt([]byte{version}, k.ended)
 	b = wire.AppendInt(b, k.until)
 	return append(wire.AppendUint(b, k.size), k.id...)
 }
 
 func (a *keptTasks) load(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != recordVersion {
+	v := r.Byte()
+	if v != recordVersion && v != wantedVersion {
 		return &VersionError{"record of a kept task", v, recordVersion}
 	}
-	k := &kept{ended: r.Int(), until: r.Int(), size: r.Uint()}
+	k := &kept{ended: r.Int(), until: r.Int(), size: r.Uint(), wanted: v == wantedVersion}
 	k.id = string(r.Rest())
 	a.index(k)
 	return r.Err()
@@ -59,6 +72,24 @@ func (a *keptTasks) index(k *kept) {
 	a.byID[k.id] = k
 	heap.Push(&a.byExpiry, k)
 	a.bytes += k.size
+	a.countWanted(k, 1)
+}
+
+// countWanted adds by, which is 1 or -1, to the totals if the task is wanted.
+func (a *keptTasks) countWanted(k *kept, by int) {
+	if k.wanted {
+		a.wanted.add(k.size, by)
+		a.wantedMemory += uint64(by * (keptMemory + 2*textMemory(k.id))) // package taskindex has the ID too
+	}
+}
+
+// extendWanted is extend for a task that has become wanted, or still is.
+func (a *keptTasks) extendWanted(k *kept, until int64) {
+	if !k.wanted {
+		k.wanted = true
+		a.countWanted(k, 1)
+	}
+	a.extend(k, until)
 }
 
 func (a *keptTasks) add(k *kept) {
@@ -70,6 +101,7 @@ func (a *keptTasks) remove(k *kept) {
 	heap.Remove(&a.byExpiry, k)
 	delete(a.byID, k.id)
 	a.bytes -= k.size
+	a.countWanted(k, -1)
 	a.rec.Delete("k/" + k.id)
 }
 
@@ -77,9 +109,10 @@ func (a *keptTasks) remove(k *kept) {
 func (a *keptTasks) full() bool { return len(a.byID) > MaxKept || a.bytes > MaxKeptBytes }
 
 // hasRoomForJobs reports whether a further task of this size can be kept because of its job. Such tasks
-// leave a tenth of each limit to those with their own retention period.
+// leave a tenth of each limit to those with their own retention period. Wanted tasks take none of the room.
 func (a *keptTasks) hasRoomForJobs(size uint64) bool {
-	return len(a.byID) < MaxKept/10*9 && a.bytes+size <= MaxKeptBytes/10*9
+	count, bytes := uint64(len(a.byID))-a.wanted.count, a.bytes-a.wanted.bytes
+	return count < MaxKept/10*9 && bytes+size <= MaxKeptBytes/10*9
 }
 
 // extend changes the end of a retention period.

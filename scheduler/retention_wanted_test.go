@@ -1,6 +1,9 @@
 package scheduler
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func passWeeks(s *bank) {
 	for range 3 {
@@ -26,5 +29,33 @@ func TestCancelledReplyStays(t *testing.T) {
 		wantKept(upgrade())
 		s.want(OK, s.admin, &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
 		wantKept(false)
+	})
+}
+
+func TestWantedFailuresCountAsMemory(t *testing.T) {
+	acrossLevels(t, func(s *bank, upgrade func() bool) {
+		s.order(func(*Complete) {})
+		s.report("o/1", Complete{Status: Success})
+		s.report("o/1r", Complete{Status: Failure, Cause: panicked})
+		isNew, before := upgrade(), s.state.Memory().Used
+		passWeeks(s)
+		if used := s.state.Memory().Used; (used > before) != isNew {
+			s.t.Errorf("the account has gone from %d to %d bytes", before, used)
+		}
+		if !s.state.retention.kept.hasRoomForJobs(MaxKeptBytes / 10 * 9) {
+			s.t.Error("the wanted tasks take the room of long jobs")
+		}
+		if !isNew {
+			return
+		}
+		s.state.Step(&SetMemory{Bytes: keptMemory, Node: "n1"})
+		if r := s.state.Step(payment("more")); !strings.Contains(r.Detail, "2 finished tasks count too") {
+			s.t.Errorf("a full farm answers %+v", r)
+		}
+		s.want(OK, s.admin, &RemoveTask{ID: "o/1r"})
+		s.state.Advance(s.state.Clock + wantedExtension)
+		if used := s.state.Memory().Used; used != before {
+			s.t.Errorf("the account has %d bytes after the removal, want %d", used, before)
+		}
 	})
 }
