@@ -107,7 +107,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"final answers", tillShop.finalAnswers}, {"leaving callers", tillShop.leavingCallers}, {"role call", tillShop.roleCall},
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
-		{"sources", tillShop.sources},
+		{"sources", tillShop.sources}, {"table of sources", tillShop.tableOfSources},
 		{"other version", tillShop.otherVersion},
 		{"pause", func(s tillShop) { s.deployDuringPause(program) }},
 	} {

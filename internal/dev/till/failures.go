@@ -35,3 +35,30 @@ func (t *Till) Spread(panics bool) {
 	own.Reply((*Till).FailReply).Send((*Till).Add, 0)
 	own.After(720*time.Hour).Send((*Till).Add, 100)
 }
+
+// Errand describes a message that fails.
+type Errand struct {
+	Panics        bool
+	Name, Queue   string
+	Delay, Within time.Duration
+	WantsReply    bool
+	FailsInReply  bool // the message itself succeeds
+}
+
+// Dispatch sends one message to its own till.
+func (t *Till) Dispatch(e Errand) {
+	t.Balance = 1
+	m := farm.To(farm.Namespace()).With(farm.Task{Queue: e.Queue, Within: e.Within}).After(e.Delay)
+	switch {
+	case e.FailsInReply && e.Panics:
+		m.Reply((*Till).FailReply).Send((*Till).Add, 0)
+	case e.FailsInReply:
+		m.Reply((*Till).FailReply).Send((*Till).Add, -1)
+	case e.WantsReply:
+		m.Reply((*Till).Ignore).Send((*Till).Fail, e.Panics)
+	case e.Name != "":
+		m.Named(e.Name).Send((*Till).Fail, e.Panics)
+	default:
+		m.Send((*Till).Fail, e.Panics)
+	}
+}
