@@ -1,16 +1,17 @@
 package sim
 
 import (
-	"fmt"
+	"maps"
+	"slices"
 	"strings"
-	"time"
 
-	"farm/internal/work/source"
+	"farm/api"
+	"farm/internal/work/trouble"
 	"farm/scheduler"
 )
 
-// This file has an operator who does what "farm status" and its refusals advise, and the checks that
-// this is safe: no heard failure runs again, no timer fires early, and no object waits unseen.
+// This file checks that farm's advice is safe: no heard failure runs again, no timer fires early, and no
+// object waits unseen.
 
 // sourcesLevel is the feature level from which tasks record their sources.
 const sourcesLevel = 9
@@ -18,62 +19,83 @@ const sourcesLevel = 9
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
 
-// addAdvice lets clients read failures, and the operator follow the advice. The operator also cancels
-// all calls by mistake, and takes that back.
-func (d *planner) addAdvice() {
-	for range 4 {
-		d.add(Event{At: d.at(), Do: doOperate, Op: opHear, N: int64(d.below(100))})
-		d.add(Event{At: d.at(), Do: doOperate, Op: opAdvice})
-	}
-	if at := d.at(); d.below(4) == 0 {
-		d.add(Event{At: at, Do: doOperate, Op: opCancelAll})
-		d.add(Event{At: at + 100*time.Millisecond, Do: doOperate, Op: opRetryAll})
-	}
+// expectedHearing says whether a client has waited for a task.
+type expectedHearing struct {
+	hasSource bool // it was submitted at sourcesLevel
+	isRelied  bool // its sender counts on it, so no client's wait makes it heard
+	awaited   bool // farm knows that a client has waited
 }
 
-// advisedCommands returns what "farm task retry --all --state unheard" does to a call, and then the
-// removal that a refusal of the retry advises.
-func (c *checker) advisedCommands(k *expectedTask, e *Event) []scheduler.Command {
-	if c.state.Task(k.id).Hearing() != source.Unheard {
-		return nil
-	}
-	if k.isHeard() {
-		c.w.fail("advice", "farm advises a retry of call %s, whose failure somebody has heard", k.id)
-	}
-	list := []scheduler.Command{&scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: c.state.Level >= objectsLevel}}
-	if k.call.unwanted {
-		list = append(list, &scheduler.PurgeTask{ID: k.id})
-	}
-	return list
+// newHearing returns the hearing of a task that is submitted now.
+func (c *checker) newHearing(awaited bool) expectedHearing {
+	return expectedHearing{hasSource: c.state.Level >= sourcesLevel, awaited: awaited}
 }
 
 // hasCaller reports whether a client has made the call for now.
 func (k *expectedTask) hasCaller() bool {
-	isMistaken := !k.call.hasSource && strings.Contains(k.id, likeScheduled)
+	isMistaken := !k.hasSource && strings.Contains(k.id, likeScheduled)
 	return k.call.sender == "" && !k.call.isTimer && !isMistaken
 }
 
-// isHeard reports whether a client or a sender may know that a call has failed or is cancelled.
+// isHeard reports whether a client or a sender may know that a task has failed or is cancelled.
 func (k *expectedTask) isHeard() bool {
+	if k.call == nil {
+		return k.awaited
+	}
 	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == scheduler.Failed
-	return k.call.isFront || k.call.replied || k.call.awaited || k.hasCaller() || isDeclinedRequest
+	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
 }
 
-// followHearing follows a client that has waited for a call after its submission.
+// hearCommands returns what a client sends after it has waited for one of the failed tasks.
+func (c *checker) hearCommands(e *Event) []scheduler.Command {
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.tasks)), func(id string) bool {
+		k := c.tasks[id]
+		return k.final != scheduler.Failed || k.job != "" || k.isHeard()
+	})
+	if len(ids) == 0 || c.state.Level < sourcesLevel {
+		return nil
+	}
+	id := ids[uint64(e.N)%uint64(len(ids))]
+	return []scheduler.Command{&scheduler.Hear{ID: id, Order: c.state.Task(id).Order}}
+}
+
+// followHearing follows a client that has waited for a task after its submission.
 func (c *checker) followHearing(x *scheduler.Hear) {
-	k := c.findCall(x.ID)
-	if k == nil || k.call.sender != "" || !k.call.hasSource {
+	k := c.tasks[x.ID]
+	if k == nil || k.isRelied || !k.hasSource {
 		return
 	}
 	if k.final == scheduler.Failed && c.state.Task(k.id).Order == x.Order {
-		k.call.awaited = true
+		k.awaited = true
+	}
+}
+
+func (k *expectedTask) isObjectsTimer() bool {
+	return k.call != nil && k.call.sender != "" && k.call.isTimer
+}
+
+// checkSeen checks that the status advises the retry of exactly those failures that nobody has heard.
+// An outdated change is no failure, because its client plans it again.
+func (o *operator) checkSeen(problems []*api.Problem) {
+	var advised []*expectedTask
+	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "farm task retry") }) {
+		advised = o.inState("unheard")
+	}
+	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
+		k := o.tasks[id]
+		isUnheard := k.final == scheduler.Failed && !k.isHeard() && !o.state.Task(id).Outdated()
+		switch isAdvised := slices.Contains(advised, k); {
+		case isAdvised && !isUnheard:
+			o.w.fail("advice", "farm advises a retry of task %s, whose failure somebody has heard", id)
+		case isUnheard && !isAdvised:
+			o.w.fail("unseen", "nobody has heard the failure of task %s, and the status advises no retry", id)
+		}
 	}
 }
 
 // dueAfterRetry returns the time before which a retried task must not start.
 func (c *checker) dueAfterRetry(k *expectedTask) int64 {
-	isObjectsTimer := k.call != nil && k.call.sender != "" && k.call.isTimer
-	if c.state.Level >= sourcesLevel && isObjectsTimer && k.highest == 0 {
+	if c.state.Level >= sourcesLevel && k.isObjectsTimer() && k.highest == 0 {
 		return k.due
 	}
 	return 0
@@ -91,22 +113,47 @@ func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 	}
 }
 
+// checkAftermath changes the checker's state, so it is the last check of a history.
+func (o *operator) checkAftermath() {
+	o.checkSeen(o.problems())
+	if o.state.Level < sourcesLevel {
+		return
+	}
+	o.checkRemovedFailures("unconfirmed")
+	o.checkWeeksLater()
+	o.checkRemovedFailures("unheard")
+	for _, p := range o.problems() {
+		if p.Kind == string(trouble.Failed) {
+			o.w.fail("advice", "after all advised removals the status says: %s", p.Message)
+		}
+	}
+}
+
+// checkRemovedFailures checks that farm accepts the removals that its status offers.
+func (o *operator) checkRemovedFailures(state string) {
+	for _, k := range o.inState(state) {
+		if r := o.state.Step(&scheduler.PurgeTask{ID: k.id}); r.Code != scheduler.OK {
+			o.w.fail("advice", "the %s task %s cannot be removed: %s", state, k.id, r.Detail)
+		}
+	}
+}
+
 // checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants must
-// still be a problem. It changes the checker's state, so it is the last check of a history.
-func (c *checker) checkWeeksLater() {
-	if len(c.calls) == 0 || c.state.Level < sourcesLevel {
+// still be a problem.
+func (o *operator) checkWeeksLater() {
+	if len(o.calls) == 0 {
 		return
 	}
 	for range 2 {
-		c.state.Advance(c.state.Clock + 2*scheduler.Retention)
+		o.state.Advance(o.state.Clock + 2*scheduler.Retention)
 	}
-	for _, k := range c.calls {
+	unheard := o.inState("unheard")
+	for _, k := range o.calls {
 		if !k.call.isTied() || k.final != scheduler.Failed {
 			continue
 		}
-		t := c.state.Task(k.id)
-		if isProblem := t != nil && t.Hearing() == source.Unheard; isProblem != k.canStillRun() {
-			c.w.fail("unseen", "weeks later the failed call %s has problem=%t and wanted=%t", k.id, isProblem, k.canStillRun())
+		if isProblem := slices.Contains(unheard, k); isProblem != k.canStillRun() {
+			o.w.fail("unseen", "weeks later the failed call %s has problem=%t and wanted=%t", k.id, isProblem, k.canStillRun())
 		}
 	}
 }

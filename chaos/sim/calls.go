@@ -33,8 +33,6 @@ type expectedCall struct {
 	isFront   bool
 	isTimer   bool
 	isOld     bool          // it was sent below objectsLevel
-	hasSource bool          // it was sent at sourcesLevel
-	awaited   bool          // farm knows that its client has waited
 	name      string        // of a named timer
 	request   *expectedTask // of a reply
 	reply     *expectedTask // of a request
@@ -73,7 +71,6 @@ func (k *expectedTask) endedBadly() bool {
 func (c *checker) addCall(x *scheduler.Submit) *expectedCall {
 	k := c.tasks[x.ID]
 	k.call = &expectedCall{method: kinds.CallIn(x.Body), isTimer: x.Delay > 0, isOld: c.state.Level < objectsLevel}
-	k.call.hasSource, k.call.awaited = c.state.Level >= sourcesLevel, x.Awaited
 	c.calls = append(c.calls, k)
 	return k.call
 }
@@ -200,6 +197,7 @@ func (c *checker) addMessages(k *expectedTask, x *scheduler.Complete) {
 	for _, m := range x.Submits {
 		c.w.stats.Spawned++
 		c.addSubmitted(m)
+		c.tasks[m.ID].isRelied = true
 		call := c.addCall(m)
 		call.sender, call.inherited = k.namespace, c.programFor(k)
 		if slices.Contains(x.Replies, m.ID) {
@@ -267,6 +265,9 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 		return
 	}
 	c.checkRequestsNamed(by, t.TimerRemark())
+	if o, remark := c.w.operator, t.TimerRemark(); o != nil && remark != "" {
+		c.w.after(settling, func() { o.follow(advice{text: remark, task: by.id}) })
+	}
 	endsTimers := by.kind == scheduler.Drop && len(by.body) > 0 && c.state.Level >= objectsLevel
 	var left []string
 	for _, k := range c.calls {

@@ -85,6 +85,7 @@ type expectedTask struct {
 	expectedSharing
 	expectedSetbacks
 	expectedRace
+	expectedHearing
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
@@ -215,6 +216,9 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		if c.w.tracing {
 			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
 		}
+	}
+	if c.w.operator != nil {
+		c.w.operator.index.Applied(c.state)
 	}
 	c.checkBusySlots()
 	c.checkFreeSlots()
@@ -557,6 +561,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 			k.requires = *o.Requires
 		}
 	}
+	k.expectedHearing = c.newHearing(x.Awaited)
 	c.addImports(k, x)
 	ready := c.addTiming(k, x)
 	if x.Delay > 0 {
@@ -591,6 +596,8 @@ func (c *checker) addChildren(k *expectedTask) {
 		}
 		c.w.stats.Spawned++
 		n := &expectedTask{id: x.id, namespace: x.namespace, kind: scheduler.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, scheduler.DefaultQueue), key: x.key}
+		n.expectedHearing = c.newHearing(k.awaited && x.job != "")
+		n.isRelied = x.delay == 0
 		ready := true
 		if x.after != "" {
 			ready = c.addTiming(n, &scheduler.Submit{Options: &scheduler.TaskOptions{Timing: scheduler.Timing{After: []string{x.after}, AfterWhen: x.when}}})
@@ -789,6 +796,7 @@ func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 	if c.state.Task(f.id) == nil {
 		c.w.fail("job", "task %s of job %s succeeded, but its fold does not exist", k.id, k.job)
 	}
+	f.expectedHearing = c.newHearing(k.awaited)
 	c.addTask(f)
 }
 
@@ -799,12 +807,13 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 		c.w.fail("job", "a retry replaced task %s, which had not failed", x.Task)
 	}
 	if x.Round != j.round {
-		j.round, j.cancelled = x.Round, false
+		j.round, j.cancelled, j.failed = x.Round, false, nil
 	}
 	j.ended = false
 	for _, it := range x.Items {
 		c.lastPosition++
 		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: scheduler.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
+		c.tasks[it.ID].expectedHearing = c.newHearing(k.awaited)
 	}
 	if k.fold == "" && k.final != scheduler.Succeeded {
 		j.tasks = slices.DeleteFunc(j.tasks, func(id string) bool { return id == k.id })

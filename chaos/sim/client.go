@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,7 +34,9 @@ func (w *world) inject(e *Event) {
 			if e.Op == opCommit {
 				return w.commitCommand(e)
 			}
-			return e.withToken(e.submitCommand(w.checker.version(e.NS)))
+			c := e.submitCommand(w.checker.version(e.NS))
+			c.Awaited = w.checker.state.Level >= sourcesLevel && hashOf(cmp.Or(e.Job, e.ID))%2 == 0
+			return e.withToken(c)
 		})
 	case doDeploy, doRollback, doUndeploy, doToken, doCall, doOperate:
 		w.injectForObjects(e)
@@ -226,6 +229,9 @@ func (w *world) answer(c *request, r scheduler.Result) {
 		c.answered = true
 		w.openCalls--
 		w.record("%s: %s", c.name, r.Code)
+		if w.operator != nil && r.Code != scheduler.OK {
+			w.operator.readRefusal(c.cmd, r.Detail)
+		}
 	}
 	w.checker.checkAnswer(c.cmd, r)
 }

@@ -9,12 +9,14 @@
 //
 // There are two kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
+// In both kinds an operator follows the advice in the status, in refusals and in remarks.
 //
 // # Real code and models
 //
 // These parts are the code that nodes run: the scheduler, fsm.Machine with its state files
 // and snapshots, the encoding of log entries, the leader's package leases, the workers'
-// package attempts, and the computation of log time and of corrections of the calendar time.
+// package attempts, the task index, package trouble, and the computation of log time and of
+// corrections of the calendar time.
 //
 // These parts are simplified models:
 //
@@ -96,6 +98,10 @@
 //	reply     a reply is told how its request has ended; that request stays until then, and never runs again
 //	answer    the role call only calls methods, and no selection retries its calls; a failed call is parked unless
 //	          its error is the answer to a waiting caller or to a reply
+//	advice    the status advises no retry of a heard failure, and no blind cancellation of a timer or reply; the
+//	          operator has a remedy for each text that advises a retry, cancellation, removal or resumption
+//	unseen    the status shows each unheard failure, and a failed named timer or reply for as long as its object
+//	          wants it; a removal or a restore names the open requests
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
 //	          same hash at the same entry, whatever the batches, crashes and snapshots
 //	disk      a node starts again after a crash, and its log reaches back to its state

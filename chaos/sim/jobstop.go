@@ -46,6 +46,13 @@ func (j *expectedJob) noteFailure(k *expectedTask) {
 	}
 }
 
+// forgetFailure undoes noteFailure for a retried task.
+func (j *expectedJob) forgetFailure(k *expectedTask) {
+	if position, ok := mapPosition(k.id, k.job); ok {
+		j.failed = slices.DeleteFunc(j.failed, func(p uint64) bool { return p == position })
+	}
+}
+
 // checkStop checks where a job that ends has stopped, and that it has cancelled no input before that.
 func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
 	stops := j.stopAfter > 0 && len(j.failed) >= j.stopAfter && !j.cancelled

@@ -32,7 +32,7 @@ const (
 // methodCapabilities returns the capabilities of a worker that runs methods, sorted.
 func methodCapabilities() []string {
 	has := []string{kinds.ArchCapability(arch), networkNeed, programNeed}
-	for level := uint64(seriesLevel); level <= objectsLevel; level++ {
+	for level := uint64(seriesLevel); level <= scheduler.NewestLevel; level++ {
 		has = append(has, kinds.LevelCapability(level))
 	}
 	return has

@@ -245,5 +245,6 @@ func (c *checker) taskRetried(id string) {
 	}
 	if j := c.jobs[k.job]; j != nil {
 		j.ended = false
+		j.forgetFailure(k)
 	}
 }

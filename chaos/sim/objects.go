@@ -45,8 +45,8 @@ const (
 	opRetry     = "retry"
 	opRetryAll  = "retry-all" // retries each failed or cancelled call, as a selection does
 	opCancelAll = "cancel-all"
-	opHear      = "hear"   // as a client does who waits for a failed call
-	opAdvice    = "advice" // see advisedCommands
+	opHear      = "hear"   // as a client does who waits for a failed task
+	opAdvice    = "advice" // reads the status, and from then on follows all advice
 	opRemove    = "remove"
 	opDropAll   = "drop-all" // of doSubmit: like opDrop, and cancels the timers
 )
@@ -89,6 +89,7 @@ func drawObjects(seed uint64) *Plan {
 		d.addFaultAt(at, oneOf(d, troubles...))
 	}
 	d.addAdvice()
+	d.addMistake()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }
@@ -187,13 +188,20 @@ func (w *world) injectForObjects(e *Event) {
 	case doRollback:
 		commands = w.deployCommands(w.checker.deployments.previous(e.NS), false)
 	case doUndeploy:
-		commands = append(commands, &scheduler.RemoveDeployment{Pattern: e.NS, Force: true})
+		commands = append(commands, &scheduler.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil}) // an operator waits for that advice
 	case doToken:
 		commands = append(commands, &scheduler.CreateToken{Grant: front})
 	case doCall:
 		commands = append(commands, e.withToken(w.callCommand(e)))
 	case doOperate:
-		commands = w.operatorCommands(e)
+		switch e.Op {
+		case opAdvice:
+			w.readStatus()
+		case opHear:
+			commands = w.checker.hearCommands(e)
+		default:
+			commands = w.operatorCommands(e)
+		}
 	}
 	for i, c := range commands {
 		w.request(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() scheduler.Command { return c })
@@ -273,11 +281,7 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 	for _, k := range w.checker.calls {
 		switch endedBadly := k.endedBadly(); {
 		case e.ID != "" && e.ID != k.id:
-		case e.Op == opAdvice:
-			list = append(list, w.checker.advisedCommands(k, e)...)
-		case e.Op == opHear && k.final == scheduler.Failed && k.call.isTimer && k.call.hasSource:
-			list = append(list, &scheduler.Hear{ID: k.id, Order: w.checker.state.Task(k.id).Order})
-		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0:
+		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0, e.Op == opCancel && k.needsRepair():
 			list = append(list, &scheduler.Cancel{ID: k.id})
 		case e.Op == opDetach && k.final == 0 && w.checker.state.Level >= objectsLevel:
 			list = append(list, &scheduler.Detach{ID: k.id})
@@ -289,7 +293,7 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 			list = append(list, &scheduler.PurgeTask{ID: k.id})
 		}
 	}
-	appliesToAll := e.Op == opRetryAll || e.Op == opCancelAll || e.Op == opAdvice
+	appliesToAll := e.Op == opRetryAll || e.Op == opCancelAll
 	if appliesToAll || len(list) == 0 {
 		return list
 	}

@@ -146,6 +146,7 @@ func Draw(seed uint64) *Plan {
 	d.addStragglers()
 	d.addTimers()
 	d.addContention()
+	d.addOperator()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

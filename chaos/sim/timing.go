@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -161,11 +160,15 @@ func (c *checker) releaseDependents(x *expectedTask) {
 // checkOverdue checks that no unfinished task is past its deadline, and that no task waits for
 // dependencies that are already decided.
 func (c *checker) checkOverdue() {
-	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
-		k := c.tasks[id]
-		if k.final != 0 {
-			continue
+	var live []string
+	for id, k := range c.tasks {
+		if k.final == 0 {
+			live = append(live, id)
 		}
+	}
+	slices.Sort(live)
+	for _, id := range live {
+		k := c.tasks[id]
 		if k.deadline > 0 && c.clock >= k.deadline {
 			c.w.fail("deadline", "task %s is unfinished %d ns after its deadline", id, c.clock-k.deadline)
 		}

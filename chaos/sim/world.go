@@ -66,6 +66,7 @@ type EventCounts struct {
 	replies   int // accepted reports of replies
 	unwanted  int // named timers and replies that their object has ended
 	guarded   int // retries of calls that farm had to refuse
+	advised   int // pieces of advice that the operator has followed
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -103,6 +104,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.replies += o.replies
 	s.unwanted += o.unwanted
 	s.guarded += o.guarded
+	s.advised += o.advised
 	s.Snapshots += o.Snapshots
 }
 
@@ -166,6 +168,7 @@ type world struct {
 	chunksLost map[string]bool       // reports whose chunks were lost once
 	openCalls  int                   // calls without an answer
 	checker    *checker
+	operator   *operator // nil while nobody follows advice
 
 	log     []record
 	term    uint64
@@ -384,7 +387,9 @@ func (w *world) finish() {
 	}
 	w.checker.compareNodes()
 	w.replay()
-	w.checker.checkWeeksLater()
+	if w.operator != nil {
+		w.operator.checkAftermath()
+	}
 }
 
 // replay applies the whole log to a new state machine in one batch. The result must equal the

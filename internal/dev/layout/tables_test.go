@@ -110,7 +110,7 @@ var places = []place{
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
-	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/run/agent/attempts")},
+	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "replica/taskindex", "fsm", "scheduler", "internal/run/agent/attempts")},
 	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/run/sandbox", "internal/dev/mutate", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/run/program/protocol", "namespace", "namespace/live"}},
 	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/run/sandbox", "internal/leaderstream/uplink")},
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/base/net/ports"}},

@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/trouble"
+	"farm/replica/apiconv"
+	"farm/replica/taskindex"
+	"farm/scheduler"
+)
+
+// This file has an operator who reads "farm status" through the real index and package trouble.
+// remedies.go has what the operator then does, and advice.go checks that this is safe.
+
+// addAdvice lets clients read failures, and the operator read the status, often just after a drain or a pause.
+func (d *planner) addAdvice() {
+	times := []time.Duration{0, d.at(), d.at(), d.at(), d.at()}
+	for i := range d.plan.Events {
+		if e := &d.plan.Events[i]; e.Do == doDrain || e.Op == opPause {
+			times = append(times, e.At+d.at()/12)
+		}
+	}
+	for _, at := range times {
+		d.add(Event{At: d.at(), Do: doOperate, Op: opHear, N: int64(d.below(100))})
+		d.add(Event{At: at, Do: doOperate, Op: opAdvice})
+	}
+}
+
+// addOperator adds the operator to every third plan with tasks and jobs. It has its own random
+// generator, so that the rest of the plan stays the same.
+func (d *planner) addOperator() {
+	own := &planner{rnd: rand.New(rand.NewPCG(d.plan.Seed, 97)), plan: d.plan}
+	if own.below(3) == 0 {
+		own.addAdvice()
+	}
+}
+
+// addMistake sometimes lets the operator cancel all calls, and take that back.
+func (d *planner) addMistake() {
+	if at := d.at(); d.below(4) == 0 {
+		d.add(Event{At: at, Do: doOperate, Op: opCancelAll})
+		d.add(Event{At: at + 100*time.Millisecond, Do: doOperate, Op: opRetryAll})
+	}
+}
+
+// operator exists from the first opAdvice of a history on.
+type operator struct {
+	*checker
+	index    *taskindex.Index // of the checker's state
+	rnd      *rand.Rand       // chooses among the remedies that one text offers
+	requests int
+}
+
+func newOperator(w *world) *operator {
+	o := &operator{checker: w.checker, rnd: w.random("operator")}
+	o.index = taskindex.New(func(read func(*scheduler.State)) { read(o.state) })
+	o.index.Build(context.Background())
+	return o
+}
+
+// readStatus follows the advice for each problem of the farm.
+func (w *world) readStatus() {
+	if w.operator == nil {
+		w.operator = newOperator(w)
+	}
+	problems := w.operator.problems()
+	w.operator.checkSeen(problems)
+	for _, p := range problems {
+		w.operator.follow(advice{text: p.Remedy, subject: p.Subject, task: p.Task})
+	}
+}
+
+// problems returns what the status would show if nothing changed for a day. Histories are too short
+// for the problems that need time.
+func (o *operator) problems() []*api.Problem {
+	overview, err := o.index.OverviewOfProblems(context.Background(), nil, 0)
+	if err != nil {
+		panic(err)
+	}
+	f := trouble.Facts{Now: overview.Time + int64(trouble.MaxWait), Status: &api.Status{}, Overview: overview}
+	for _, straggler := range overview.Stalling {
+		straggler.Age += int64(trouble.MaxWait)
+	}
+	for _, w := range o.state.Workers() {
+		info := apiconv.Worker(w, true, "")
+		for _, aside := range o.state.SetAsideFor(w) {
+			info.SetAside = append(info.SetAside, &api.SetAside{Work: aside.Work, Task: aside.Task})
+		}
+		f.Status.Workers = append(f.Status.Workers, info)
+	}
+	for _, j := range o.state.OpenJobs() {
+		if !j.Sealed && j.Succeeded+j.Failed == j.Total {
+			f.IdleJobs = append(f.IdleJobs, trouble.IdleJob{ID: j.ID, For: trouble.MaxWait})
+		}
+	}
+	return trouble.Find(f)
+}
+
+// search returns the tasks that "farm task list" shows, in the order of their submission.
+func (o *operator) search(q *api.SearchTasks) (found []*expectedTask) {
+	q.List.Limit, q.List.Brief = 1000, true
+	for {
+		reply := o.index.Answer(context.Background(), &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}, nil, 0)
+		if reply.GetTasks() == nil {
+			o.w.fail("unseen", "the search %v has the reply %v", q, reply)
+		}
+		for _, t := range reply.GetTasks().Tasks {
+			found = append(found, o.tasks[t.Id])
+		}
+		if q.List.From = reply.GetTasks().Next; q.List.From == "" {
+			slices.SortFunc(found, func(a, b *expectedTask) int { return a.number - b.number })
+			return found
+		}
+	}
+}
+
+func (o *operator) inState(state string) []*expectedTask {
+	return o.search(&api.SearchTasks{List: &api.ListTasks{State: state}})
+}
+
+// nextRequest returns a new name for a request.
+func (o *operator) nextRequest() string {
+	o.requests++
+	return fmt.Sprint("advised-", o.requests)
+}
+
+func (o *operator) send(c scheduler.Command) {
+	o.w.request(o.nextRequest(), func() scheduler.Command { return c })
+}
