@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -74,11 +75,33 @@ func (k *expectedTask) isObjectsTimer() bool {
 	return k.call != nil && k.call.sender != "" && k.call.isTimer
 }
 
+// isOwed reports whether a task is a cancelled reply for which its object waits.
+func (k *expectedTask) isOwed() bool {
+	return k.final == scheduler.Cancelled && k.call.request != nil && k.canStillRun()
+}
+
+// checkOwed checks that the status counts the cancelled replies for which objects wait.
+func (o *operator) checkOwed(problems []*api.Problem) {
+	owed := 0
+	for _, k := range o.calls {
+		if k.isOwed() && o.state.Level >= sourcesLevel {
+			owed++
+		}
+	}
+	countsThem := func(p *api.Problem) bool {
+		return strings.Contains(p.Message, fmt.Sprintf("were cancelled (%d)", owed))
+	}
+	if owed > 0 && !slices.ContainsFunc(problems, countsThem) {
+		o.w.fail("unseen", "objects wait for %d cancelled replies, but the status has %v", owed, problems)
+	}
+}
+
 // checkSeen checks that the status advises the retry of exactly those failures that nobody has heard.
 // An outdated change is no failure, because its client plans it again.
 func (o *operator) checkSeen(problems []*api.Problem) {
+	o.checkOwed(problems)
 	var advised []*expectedTask
-	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "farm task retry") }) {
+	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "retry --all") }) {
 		advised = o.inState("unheard")
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
@@ -119,9 +142,10 @@ func (o *operator) checkAftermath() {
 	if o.state.Level < sourcesLevel {
 		return
 	}
-	o.checkRemovedFailures("unconfirmed")
+	o.checkRemovedFailures(o.inState("unconfirmed"))
 	o.checkWeeksLater()
-	o.checkRemovedFailures("unheard")
+	o.checkRemovedFailures(o.inState("unheard"))
+	o.checkRemovedFailures(o.owedReplies())
 	for _, p := range o.problems() {
 		if p.Kind == string(trouble.Failed) {
 			o.w.fail("advice", "after all advised removals the status says: %s", p.Message)
@@ -130,10 +154,10 @@ func (o *operator) checkAftermath() {
 }
 
 // checkRemovedFailures checks that farm accepts the removals that its status offers.
-func (o *operator) checkRemovedFailures(state string) {
-	for _, k := range o.inState(state) {
+func (o *operator) checkRemovedFailures(list []*expectedTask) {
+	for _, k := range list {
 		if r := o.state.Step(&scheduler.PurgeTask{ID: k.id}); r.Code != scheduler.OK {
-			o.w.fail("advice", "the %s task %s cannot be removed: %s", state, k.id, r.Detail)
+			o.w.fail("advice", "task %s cannot be removed: %s", k.id, r.Detail)
 		}
 	}
 }
@@ -147,6 +171,7 @@ func (o *operator) checkWeeksLater() {
 	for range 2 {
 		o.state.Advance(o.state.Clock + 2*scheduler.Retention)
 	}
+	o.checkOwed(o.problems())
 	unheard := o.inState("unheard")
 	for _, k := range o.calls {
 		if !k.call.isTied() || k.final != scheduler.Failed {

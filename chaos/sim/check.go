@@ -75,6 +75,7 @@ type expectedTask struct {
 	epoch     uint64     // epoch of that attempt
 	highest   uint32     // highest attempt number so far
 	started   bool       // the task has been assigned since its submission or retry
+	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
 	needs     []string
 	requires  scheduler.Requirements
@@ -417,8 +418,8 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 	}
 }
 
-// followCommand updates the checker after an accepted command about workers, jobs, schedules or the
-// feature level.
+// followCommand updates the checker after an accepted command about workers, tasks, jobs, schedules or
+// the feature level.
 func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 	switch x := cmd.(type) {
 	case *scheduler.FireSchedule:
@@ -461,6 +462,8 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 				c.oldAttempts[*k.current] = true
 			}
 		}
+	case *scheduler.Cancel:
+		c.tasks[x.ID].givenUp = true
 	case *scheduler.SealJob:
 		c.jobs[x.ID].sealed = true
 	case *scheduler.CancelJob:

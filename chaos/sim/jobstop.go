@@ -32,9 +32,10 @@ func (d *planner) addStoppedMap() {
 	d.add(Event{At: at + time.Second, Do: doSealJob, ID: id, N: inputs})
 }
 
-// mapPosition returns the position of the input of a task with the ID JOB.POSITION.
+// mapPosition returns the position of the input of a task with the ID JOB.POSITION, or of its replacement.
 func mapPosition(task, job string) (position uint64, ok bool) {
 	number, ok := strings.CutPrefix(task, job+".")
+	number, _, _ = strings.Cut(number, "/")
 	position, err := strconv.ParseUint(number, 10, 32)
 	return position, ok && job != "" && err == nil
 }
@@ -64,9 +65,14 @@ func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
 	}
 	j.sealed = true
 	slices.Sort(j.failed)
+	byPosition := map[uint64]*expectedTask{}
+	for _, id := range j.tasks {
+		position, _ := mapPosition(id, x.ID)
+		byPosition[position] = c.tasks[id]
+	}
 	for position := range j.failed[j.stopAfter-1] + 1 {
-		k := c.tasks[fmt.Sprint(x.ID, ".", position)]
-		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || k.final == scheduler.Cancelled {
+		k := byPosition[position]
+		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || k.final == scheduler.Cancelled && !k.givenUp {
 			c.w.fail("job", "job %s has the failed inputs %v and stopped at %d, without an end of input %d", x.ID, j.failed, x.Stop.At, position)
 		}
 	}

@@ -123,6 +123,12 @@ func (o *operator) inState(state string) []*expectedTask {
 	return o.search(&api.SearchTasks{List: &api.ListTasks{State: state}})
 }
 
+// owedReplies returns the cancelled replies that farm lists, and for which their objects wait.
+func (o *operator) owedReplies() []*expectedTask {
+	cancelled := o.search(&api.SearchTasks{List: &api.ListTasks{State: "cancelled"}, Source: "reply"})
+	return slices.DeleteFunc(cancelled, func(k *expectedTask) bool { return !k.isOwed() })
+}
+
 // nextRequest returns a new name for a request.
 func (o *operator) nextRequest() string {
 	o.requests++

@@ -47,6 +47,7 @@ func remedies() []remedy {
 		{"let that reply run, or cancel and remove it", (*operator).giveUpReply},
 		{"wait for their end, or cancel them", (*operator).cancelDependents},
 		{"wait for its end, and retry it then", (*operator).retryJob},
+		{`"farm job retry`, (*operator).retryJob},
 		{"--force", (*operator).force},
 
 		{`unless "farm task cancel" ends it`, (*operator).cancelNamed},
@@ -177,12 +178,23 @@ func (o *operator) cancelDependents(a advice) {
 	}
 }
 
-// retryJob retries a failed input of a job that has stopped, once that job has ended.
+// retryJob retries a job that its failures have stopped, once it has ended. A job that somebody has
+// cancelled on purpose stays as it is.
 func (o *operator) retryJob(a advice) {
-	k := o.tasks[a.task]
-	if j := o.jobs[k.job]; j.ended {
-		e := Event{ID: k.job, N: int64(j.round + 1), Arg: k.id}
-		o.send(e.retryCommand(k.final, o.state.Level))
+	job := o.tasks[a.task].job
+	j := o.jobs[job]
+	if j.cancelled {
+		return
+	}
+	if !j.ended {
+		o.w.after(settling, func() { o.retryJob(a) })
+		return
+	}
+	for _, id := range j.tasks {
+		if k := o.tasks[id]; k.endedBadly() {
+			e := Event{ID: job, N: int64(j.round + 1), Arg: id}
+			o.send(e.retryCommand(k.final, o.state.Level))
+		}
 	}
 }
 

@@ -141,7 +141,9 @@ func (c sourceCell) request() string {
 	}
 	id := c.send(e)
 	if !c.awaited && !c.panics() {
+		before := c.shop.owed()
 		c.user.cancel(c.replyID())
+		c.shop.equal("a cancelled reply is a problem", c.shop.owed() != before, source.Reply.Owed())
 	}
 	return id
 }
@@ -185,6 +187,18 @@ func (s tillShop) tableOfSources() {
 	}
 }
 
+// owed returns what the status says about cancelled tasks for which objects wait.
+func (s tillShop) owed() string {
+	status, err := s.client.Status(s.Context())
+	s.must(err)
+	for _, p := range status.Problems {
+		if p.Subject == "cancelled replies" {
+			return p.Message
+		}
+	}
+	return ""
+}
+
 // sourceWalk is the walk of one user.
 type sourceWalk struct {
 	tillShop
@@ -217,9 +231,12 @@ func (w sourceWalk) failEachCell() {
 // awaitFailures uses Watch, because Wait would hear the failures.
 func (w sourceWalk) awaitFailures() {
 	for id, c := range w.cells {
-		for range w.client.Watch(w.Context(), id) {
-		}
 		i, err := w.client.Get(w.Context(), id)
+		if err == nil && i.State != tasks.Failed {
+			for range w.client.Watch(w.Context(), id) {
+			}
+			i, err = w.client.Get(w.Context(), id)
+		}
 		w.must(err)
 		wantsReturned := !c.panics() && c.source != source.Job // a batch has its own kind for the errors of inputs
 		if i.State != tasks.Failed || (i.Error.Kind == kinds.ReturnedError) != wantsReturned {
@@ -256,7 +273,6 @@ func (w sourceWalk) checkTies() {
 		w.must(w.client.Namespace(c.name).Drop(w.Context()))
 		w.equal(id+" can be retried without its object", w.user.retry(id), !c.source.Tied())
 	}
-	w.awaitFailures()
 }
 
 func (w sourceWalk) checkStartTimes() {
@@ -267,7 +283,9 @@ func (w sourceWalk) checkStartTimes() {
 		c := w.cell(from, "asleep")
 		c.delay = 720 * time.Hour
 		id := cases.sleep(c)
+		before := w.owed()
 		w.user.cancel(id)
+		w.equal(id+" is a problem after its cancellation", w.owed() != before, from.Owed())
 		w.equal(id+" is retried", w.user.retry(id), true)
 		i, err := w.client.Get(w.Context(), id)
 		w.must(err)
