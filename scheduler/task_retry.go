@@ -157,7 +157,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		case j == nil || j.Created > t.Submitted: // another job with the same ID
 			return refuse(Conflict, "job %s of the task is no longer kept", t.Job)
 		case j.Cancelled:
-			return refuse(Conflict, "job %s of the task was cancelled", t.Job)
+			return refuse(Conflict, `job %s of the task was cancelled: "farm job retry %[1]s" continues it`, t.Job)
 		case j.Stop.Reached && !j.Resuming:
 			return stillStopping(j)
 		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
