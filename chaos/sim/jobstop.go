@@ -72,7 +72,7 @@ func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
 	}
 	for position := range j.failed[j.stopAfter-1] + 1 {
 		k := byPosition[position]
-		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || k.final == scheduler.Cancelled && !k.givenUp {
+		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || (k.final == scheduler.Cancelled && !k.givenUp) {
 			c.w.fail("job", "job %s has the failed inputs %v and stopped at %d, without an end of input %d", x.ID, j.failed, x.Stop.At, position)
 		}
 	}

@@ -112,7 +112,8 @@ func (o *operator) search(q *api.SearchTasks) (found []*expectedTask) {
 		for _, t := range reply.GetTasks().Tasks {
 			found = append(found, o.tasks[t.Id])
 		}
-		if q.List.From = reply.GetTasks().Next; q.List.From == "" {
+		q.List.From = reply.GetTasks().Next
+		if q.List.From == "" {
 			slices.SortFunc(found, func(a, b *expectedTask) int { return a.number - b.number })
 			return found
 		}

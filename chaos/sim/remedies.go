@@ -148,7 +148,7 @@ func (o *operator) endDrains(advice) {
 func (o *operator) cancelStuck(a advice) {
 	queue, reason, _ := strings.Cut(a.subject, ": ")
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
-		if k.isObjectsTimer() || k.call != nil && k.call.isTied() {
+		if k.isObjectsTimer() || (k.call != nil && k.call.isTied()) {
 			o.w.fail("advice", "farm advises cancelling task %s, and does not say that its object needs it", k.id)
 		}
 		o.cancel(advice{task: k.id})

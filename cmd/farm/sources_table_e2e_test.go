@@ -166,7 +166,7 @@ func (c sourceCell) reply() string {
 // package source compares that table with the reference.
 func (s tillShop) tableOfSources() {
 	for _, from := range source.All() {
-		if c := sourceCases[from]; c.fail == nil || from.KeepsStart() && c.sleep == nil {
+		if c := sourceCases[from]; c.fail == nil || (from.KeepsStart() && c.sleep == nil) {
 			s.Fatalf("sourceCases lacks a case for the source %v", from)
 		}
 	}
