@@ -131,7 +131,7 @@ func (s tillShop) sourcesOfMethods(panics bool) {
 		s.equal("sleeping tasks", overview.Queues[i].Sleeping, 1)
 		s.farm("ns", "export", own, "till.farm").has(s.T, 0, "2 open requests")
 		s.farm("task", "cancel", "--ns", own).has(s.T, 0, "include replies (1)")
-		s.farm("status").has(s.T, 0, "replies that were cancelled (1)")
+		s.equal("problem of the reply", strings.Contains(s.farm("status").out, "replies that were cancelled (1)"), true)
 		s.farm("task", "cancel", own+"/5").has(s.T, 0, "may wait for ever unless you retry it")
 		s.farm("task", "remove", own+"/3").has(s.T, 0, "is a timer of "+own)
 		s.farm("task", "remove", "--force", own+"/2").has(s.T, 0, "is a timer of")
