@@ -36,6 +36,7 @@ var gateChoices = map[string]choice{
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
+		"TestSourcesInAMixedFarm",
 		"TestStoredReplies", "TestStoredRepliesInABackup",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken", "TestShownCommandsWork"}},

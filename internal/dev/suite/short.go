@@ -33,6 +33,7 @@ var leftOut = map[string][]string{
 		"keyring_test.go", "localchunks_test.go", "manyworkers_test.go", "memory_test.go", "relay_test.go",
 		"replace_test.go", "requests_test.go", "slowlinks_test.go", "watch_test.go",
 	},
+	"farm/worker": {"memory_test.go"},
 	"farm/scheduler": {
 		"TestAccountFollowsTheHeap", "TestARunServesOneInputOfAJob", "TestFilesAreReleased", "TestLoadedStateFillsOwnSlotsAlike",
 		"TestMonth", "TestOneEntryChangesOnePortion", "TestTiesFollowTheModel", "TestTreesFinishInFullMemory",
