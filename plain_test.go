@@ -84,7 +84,7 @@ func TestServiceWithThePlainGoCommand(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	for _, args := range [][]string{{"work", "init", ".", root}, {"test", "-vet=off", "./bank"}} {
+	for _, args := range [][]string{{"work", "init", ".", root}, {"test", "-count=1", "-vet=off", "./bank"}} {
 		if out, err := run(args...); err != nil {
 			t.Fatalf("go %q: %v\n%s", args, err, out)
 		}

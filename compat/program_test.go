@@ -92,20 +92,24 @@ func TestDairyProgram(t *testing.T) { checkProgram(t, "dairy", released.Level5) 
 func TestOrchardProgram(t *testing.T) { checkProgram(t, "orchard", released.Level6) }
 
 // The test of that program passes with the current farm/tasks/taskstest.
-func TestOrchardsTests(t *testing.T) { goInModule(t, "testdata/orchard", "test", "-vet=off", ".") }
+func TestOrchardsTests(t *testing.T) {
+	goInModule(t, "testdata/orchard", "test", "-count=1", "-vet=off", ".")
+}
 
 // A program that uses the additions of release 0.7 does the same.
 func TestApiaryProgram(t *testing.T) { checkProgram(t, "apiary", released.Level7) }
 
 // The test of that program passes with the current farm/farmtest.
-func TestApiarysTests(t *testing.T) { goInModule(t, "testdata/apiary", "test", "-vet=off", "./hive") }
+func TestApiarysTests(t *testing.T) {
+	goInModule(t, "testdata/apiary", "test", "-count=1", "-vet=off", "./hive")
+}
 
 // A program that uses the additions of release 0.8 does the same.
 func TestHarbourProgram(t *testing.T) { checkProgram(t, "harbour", released.Level8) }
 
 // The test of that program passes with the current farm/farmtest.
 func TestHarboursTests(t *testing.T) {
-	goInModule(t, "testdata/harbour", "test", "-vet=off", "./berth")
+	goInModule(t, "testdata/harbour", "test", "-count=1", "-vet=off", "./berth")
 }
 
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
