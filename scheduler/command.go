@@ -657,8 +657,6 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			x.Has = readStrings(r)
 		}
 		c = x
-	case cmdWorkerLost:
-		c = readWorkerLost(r)
 	case cmdPutSchedule, cmdChangeSchedule, cmdFireSchedule:
 		var err error
 		if c, err = readSchedule(t, r); err != nil {
@@ -722,6 +720,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return readReplace(r)
 	case cmdSlots:
 		return &WorkerSlots{Worker: r.String(), Incarnation: r.Uint(), Slots: uint32(r.Uint())}
+	case cmdWorkerLost:
+		return readWorkerLost(r)
 	case cmdWorkerSilent:
 		return &WorkerSilent{WorkerLost: *readWorkerLost(r), Awaited: readAwaited(r)}
 	case cmdWorkerHeard:
