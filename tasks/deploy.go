@@ -159,6 +159,7 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
 	msg.Needs = kinds.WithLevel(msg.Needs, feature.Deployments.Level()) // only such workers get the calls
 	msg.Keep, msg.Priority = int64(describeKeep), describePriority
+	msg.Awaited, msg.ReportsWaits = true, true
 	err := c.submitDespitePause(ctx, msg, parcels)
 	var info *Info
 	if err == nil {
