@@ -90,7 +90,7 @@ groups:
           severity: info
         annotations:
           summary: "Queue {{ $labels.queue }} has {{ $value }} tasks that have failed for good"
-          description: "Read their errors with `farm task list --state unheard` and `farm logs ID`. Then retry or remove them with the same filter. `--state unconfirmed` lists the other failed tasks, which their clients may have repeated."
+          description: "Read their errors with `farm task list --state unheard` and `farm logs ID`. Unless `farm status` asks you to check some of them first, retry or remove them with the same filter. `--state unconfirmed` lists the other failed tasks, which their clients may have repeated."
 
       - alert: FarmAttemptsLost
         expr: sum by (job) (increase(farm_attempts_lost_total[10m])) > 0
