@@ -718,24 +718,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &Cancel{ID: r.String()}
 	case cmdReplace:
 		return readReplace(r)
-	case cmdSlots:
-		return &WorkerSlots{Worker: r.String(), Incarnation: r.Uint(), Slots: uint32(r.Uint())}
-	case cmdWorkerLost:
-		return readWorkerLost(r)
-	case cmdWorkerSilent:
-		return &WorkerSilent{WorkerLost: *readWorkerLost(r), Awaited: readAwaited(r)}
-	case cmdWorkerHeard:
-		return &WorkerHeard{Worker: r.String(), Incarnation: r.Uint(), Patience: r.Int(), Resent: readAttempts(r)}
-	case cmdWorkerOffers:
-		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: readOffer(r)}
-	case cmdWorkerIdle:
-		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
-	case cmdOrderWorker:
-		return &OrderWorker{Worker: r.String(), Order: WorkerOrder(r.Byte())}
 	case cmdSpeculate:
 		return &Speculate{}
-	case cmdWorkerHost:
-		return &WorkerHost{Worker: r.String(), Incarnation: r.Uint(), Host: r.Uint()}
 	case cmdKeepReceipt:
 		return &KeepReceipt{Key: r.String(), Note: r.String()}
 	case cmdTick:
@@ -770,6 +754,29 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return readNodeStarted(r)
 	case cmdSaveCheckpoint, cmdSaveWithFiles:
 		return readSaveCheckpoint(r, t)
+	}
+	return readWorkerCommand(t, r)
+}
+
+// readWorkerCommand continues readPlain with the commands that concern a worker.
+func readWorkerCommand(t byte, r *wire.Reader) Command {
+	switch t {
+	case cmdSlots:
+		return &WorkerSlots{Worker: r.String(), Incarnation: r.Uint(), Slots: uint32(r.Uint())}
+	case cmdWorkerLost:
+		return readWorkerLost(r)
+	case cmdWorkerSilent:
+		return &WorkerSilent{WorkerLost: *readWorkerLost(r), Awaited: readAwaited(r)}
+	case cmdWorkerHeard:
+		return &WorkerHeard{Worker: r.String(), Incarnation: r.Uint(), Patience: r.Int(), Resent: readAttempts(r)}
+	case cmdWorkerOffers:
+		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: readOffer(r)}
+	case cmdWorkerIdle:
+		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
+	case cmdOrderWorker:
+		return &OrderWorker{Worker: r.String(), Order: WorkerOrder(r.Byte())}
+	case cmdWorkerHost:
+		return &WorkerHost{Worker: r.String(), Incarnation: r.Uint(), Host: r.Uint()}
 	}
 	return readJobCommand(t, r)
 }
