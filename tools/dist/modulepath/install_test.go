@@ -141,7 +141,7 @@ func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
 		t.Fatalf("the rename has changed the data of releases:\n%s", changed)
 	}
 	const tests = "^Test(ReleasedData|ReleasedBackups|SecuredData|Stored.*|ArchiveIsCurrent)$"
-	out := testcmd.Run(t, source, "go", "test", "-count=1", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
+	out := testcmd.Run(t, source, "go", "test", "-vet=off", "-v", "-timeout=30m", "-run", tests, "./compat", "./internal/run/program/runtimesrc/generate")
 	for _, name := range []string{"TestReleasedData", "TestReleasedBackups", "TestStoredWork", "TestStoredState"} {
 		testcmd.Contains(t, out, "--- PASS: "+name+" ")
 	}
