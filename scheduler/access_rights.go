@@ -43,7 +43,7 @@ func readAs(r *wire.Reader) (Command, error) {
 	if token == "" || kind == cmdAs {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := decodeCommand(r, kind)
+	c, err := decodeExtensible(r, kind)
 	if err != nil {
 		return nil, err
 	}

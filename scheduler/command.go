@@ -106,10 +106,9 @@ const (
 	cmdDetach           = 176
 	cmdDeployService    = 179 // Deploy with the fields of the level services
 	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
-	cmdAwaited          = 192 // nothing, then a Submit with Awaited
+	cmdExtended         = 192 // tagged fields, then the command to which they belong; see command_extension.go
 	cmdHear             = 193
-	cmdUnreported       = 194 // nothing, then a Submit with Unreported
-	cmdNewest           = cmdUnreported
+	cmdNewest           = cmdHear
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -355,11 +354,7 @@ func (c *FoundCluster) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Submit) AppendTo(b []byte) []byte {
-	if c.Awaited {
-		b = append(b, cmdAwaited)
-	} else if c.Unreported {
-		b = append(b, cmdUnreported)
-	}
+	b = c.appendExtension(b)
 	if c.Follows != "" {
 		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
 	}
@@ -626,10 +621,10 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 // DecodeCommand reads one command. Its byte slices refer to the input of r. Errors:
 // wire.ErrCorrupt, or *VersionError for an unknown type.
 func DecodeCommand(r *wire.Reader) (Command, error) {
-	return decodeCommand(r, r.Byte())
+	return decodeExtensible(r, r.Byte())
 }
 
-// decodeCommand is DecodeCommand after the type byte.
+// decodeCommand reads a command without an extension, after its type byte.
 func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 	var c Command
 	switch t {
@@ -664,8 +659,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
-	case cmdAwaited, cmdUnreported:
-		return decodeAwaited(r, t)
+	case cmdExtended:
+		return nil, wire.ErrCorrupt
 	case cmdFollowing:
 		return decodeFollowing(r)
 	case cmdParts:

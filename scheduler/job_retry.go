@@ -80,8 +80,7 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
-	precedesCount := t == cmdFollowing || t == cmdAwaited || t == cmdUnreported
-	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || precedesCount {
+	if n == 0 || t == cmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
 		return nil, wire.ErrCorrupt
 	}
 	c, err := decodeCommand(r, t)

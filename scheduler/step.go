@@ -155,6 +155,8 @@ func (s *State) NextDeadline() (at int64) {
 
 // Step applies one command. A command that cannot be applied changes nothing, and its result
 // has the reason; only a schedule that must wait records that. Call Advance before and Effects afterwards.
+//
+//nolint:gocyclo,funlen // one case for each command
 func (s *State) Step(c Command) Result {
 	if r := firstRefusal(s.roomForCommand(c), s.memoryForCommand(c)); r.Code != OK {
 		return r
@@ -167,15 +169,57 @@ func (s *State) Step(c Command) Result {
 		r = s.submit(c, s.access.actor)
 	case *Complete:
 		r = s.complete(c)
-	case *Detach, *Hear, *Cancel, *Retry, *RemoveTask, *PurgeTask:
-		r = s.stepTask(c)
+	case *Hear:
+		r = s.hear(c)
+	case *Detach:
+		r = s.detach(c)
+	case *Cancel:
+		r = s.cancel(c)
+	case *Retry:
+		r = s.retry(c)
+	case *RemoveTask:
+		r = s.discard(c)
+	case *PurgeTask:
+		r = s.purge(c)
 	case *Return:
 		s.correctEnd(c)
 		r = s.returnAttempts(c)
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerHost, *WorkerSlots:
-		r = s.stepWorker(c)
-	case *OpenJob, *SealJob, *CancelJob, *LimitJob, *AttendJob, *LimitFailures, *RaiseRetries, *SpeculateJob, *RemoveJob:
-		r = s.stepJob(c)
+	case *WorkerUp:
+		r = s.welcomeWorker(c)
+	case *WorkerLost:
+		r = s.loseResumably(c.Worker, func() Result { return s.workerLost(c) })
+	case *WorkerSilent:
+		r = s.loseResumably(c.Worker, func() Result { return s.workerSilent(c) })
+	case *WorkerHeard:
+		r = s.workerHeard(c)
+	case *WorkerOffers:
+		r = s.workers.replaceOffer(c, s.Level)
+	case *OrderWorker:
+		r = s.orderWorker(c)
+	case *WorkerHost:
+		r = s.setWorkerHost(c)
+	case *DrainWorker:
+		r = s.workers.drain(c)
+	case *WorkerSlots:
+		r = s.workers.setSlots(c)
+	case *OpenJob:
+		r = s.openJob(c)
+	case *SealJob:
+		r = s.sealJob(c)
+	case *CancelJob:
+		r = s.cancelJob(c)
+	case *LimitJob:
+		r = s.limitJob(c)
+	case *AttendJob:
+		r = s.attendJob(c)
+	case *RaiseRetries:
+		r = s.raiseRetries(c)
+	case *LimitFailures:
+		r = s.limitFailures(c)
+	case *SpeculateJob:
+		r = s.speculateJob(c)
+	case *RemoveJob:
+		r = s.removeJob(c)
 	case *Replace:
 		r = s.replace(c)
 	case *KeepReceipt:
@@ -186,12 +230,20 @@ func (s *State) Step(c Command) Result {
 		r = Result{Code: OK}
 	case *FoundCluster:
 		r = s.foundCluster(c)
-	case *Upload, *EndUploads, *FenceUploads:
-		r = s.stepUpload(c)
+	case *Upload:
+		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
+	case *EndUploads:
+		r = s.blobs.chunks.endUploads(s.Level)
+	case *FenceUploads:
+		r = s.blobs.chunks.raiseFence(c, s.Level)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.access.actor)
-	case *PutSchedule, *ChangeSchedule, *FireSchedule:
-		r = s.stepSchedule(c)
+	case *PutSchedule:
+		r = s.putSchedule(c)
+	case *ChangeSchedule:
+		r = s.changeSchedule(c)
+	case *FireSchedule:
+		r = s.fireSchedule(c)
 	case *Deploy:
 		r = s.deploy(c)
 	case *RemoveDeployment:
@@ -220,51 +272,6 @@ func (s *State) Step(c Command) Result {
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
-	return r
-}
-
-// stepTask applies a client's command about an existing task.
-func (s *State) stepTask(c Command) (r Result) {
-	switch c := c.(type) {
-	case *Hear:
-		r = s.hear(c)
-	case *Detach:
-		r = s.detach(c)
-	case *Cancel:
-		r = s.cancel(c)
-	case *Retry:
-		r = s.retry(c)
-	case *RemoveTask:
-		r = s.discard(c)
-	case *PurgeTask:
-		r = s.purge(c)
-	}
-	return r
-}
-
-// stepSchedule applies a command about a schedule.
-func (s *State) stepSchedule(c Command) (r Result) {
-	switch c := c.(type) {
-	case *PutSchedule:
-		r = s.putSchedule(c)
-	case *ChangeSchedule:
-		r = s.changeSchedule(c)
-	case *FireSchedule:
-		r = s.fireSchedule(c)
-	}
-	return r
-}
-
-// stepUpload applies a command about the upload of chunks.
-func (s *State) stepUpload(c Command) (r Result) {
-	switch c := c.(type) {
-	case *Upload:
-		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
-	case *EndUploads:
-		r = s.blobs.chunks.endUploads(s.Level)
-	case *FenceUploads:
-		r = s.blobs.chunks.raiseFence(c, s.Level)
-	}
 	return r
 }
 
@@ -321,29 +328,4 @@ func validID(id string, level uint64) bool {
 		return ValidName(id)
 	}
 	return names.ID.Valid(id)
-}
-
-// stepJob applies a command that concerns a whole job.
-func (s *State) stepJob(c Command) (r Result) {
-	switch c := c.(type) {
-	case *OpenJob:
-		r = s.openJob(c)
-	case *SealJob:
-		r = s.sealJob(c)
-	case *CancelJob:
-		r = s.cancelJob(c)
-	case *LimitJob:
-		r = s.limitJob(c)
-	case *AttendJob:
-		r = s.attendJob(c)
-	case *RaiseRetries:
-		r = s.raiseRetries(c)
-	case *LimitFailures:
-		r = s.limitFailures(c)
-	case *SpeculateJob:
-		r = s.speculateJob(c)
-	case *RemoveJob:
-		r = s.removeJob(c)
-	}
-	return r
 }

@@ -26,16 +26,6 @@ func (c *Hear) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdHear), c.ID), c.Order)
 }
 
-// decodeAwaited reads a Submit after the type byte cmdAwaited or cmdUnreported.
-func decodeAwaited(r *wire.Reader, kind byte) (Command, error) {
-	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitWith, cmdCounted, cmdFollowing)
-	if err != nil {
-		return nil, err
-	}
-	c.Awaited, c.Unreported = kind == cmdAwaited, kind == cmdUnreported
-	return c, nil
-}
-
 func (s *State) detach(c *Detach) Result {
 	t := s.tasks[c.ID]
 	if s.Level < finalAnswers || t == nil || t.Source() != source.Call {

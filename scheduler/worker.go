@@ -69,31 +69,13 @@ func (w *Worker) capacity() placement.Capacity {
 	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain}
 }
 
-// stepWorker applies a command about a worker.
-func (s *State) stepWorker(c Command) Result {
-	switch c := c.(type) {
-	case *WorkerUp:
-		r := s.workerUp(c)
-		if (r.Code == OK || r.Code == Duplicate) && s.resumeHeld(c) {
-			r.Code = OK
-		}
-		return r
-	case *WorkerLost:
-		return s.loseResumably(c.Worker, func() Result { return s.workerLost(c) })
-	case *WorkerSilent:
-		return s.loseResumably(c.Worker, func() Result { return s.workerSilent(c) })
-	case *WorkerHeard:
-		return s.workerHeard(c)
-	case *WorkerOffers:
-		return s.workers.replaceOffer(c, s.Level)
-	case *OrderWorker:
-		return s.orderWorker(c)
-	case *WorkerHost:
-		return s.setWorkerHost(c)
-	case *DrainWorker:
-		return s.workers.drain(c)
+// welcomeWorker registers a worker, and lets its lost attempts continue.
+func (s *State) welcomeWorker(c *WorkerUp) Result {
+	r := s.workerUp(c)
+	if (r.Code == OK || r.Code == Duplicate) && s.resumeHeld(c) {
+		r.Code = OK
 	}
-	return s.workers.setSlots(c.(*WorkerSlots))
+	return r
 }
 
 func (s *State) workerUp(c *WorkerUp) Result {

@@ -1,0 +1,112 @@
+package scheduler
+
+import "farm/internal/wire"
+
+// The fields of a command have fixed places, so a new field would make earlier entries unreadable.
+// New fields therefore travel in the extension, a list of tagged values before the command:
+//
+//	cmdExtended, 1 field, tag extAwaited, no bytes, cmdSubmit, the fields of the Submit
+//
+// A command whose new fields are all zero has no extension, so earlier releases can read it. To add
+// a field, give it a tag, and handle the tag in the command's appendExtension and setExtension.
+
+// Tags of the extension. All commands share one range, and write their tags in ascending order.
+const (
+	extAwaited    = 1 // Submit.Awaited
+	extUnreported = 2 // Submit.Unreported
+	extNewest     = extUnreported
+)
+
+// extensible is a command that can have an extension.
+type extensible interface {
+	Command
+	// setExtension reads the value of a field. It returns false if the command cannot have it.
+	setExtension(tag uint64, value *wire.Reader) bool
+}
+
+// extensionWriter appends an extension to out, or nothing if it gets no field.
+type extensionWriter struct {
+	out     []byte
+	countAt int // index of the number of fields in out; 0 before the first field
+}
+
+func (w *extensionWriter) put(tag uint64, value []byte) {
+	if w.countAt == 0 {
+		w.out = append(w.out, cmdExtended, 0)
+		w.countAt = len(w.out) - 1
+	}
+	w.out[w.countAt]++ // a command has fewer than 128 fields, so their number takes one byte
+	w.out = wire.AppendBytes(wire.AppendUint(w.out, tag), value)
+}
+
+// decodeExtensible is like decodeCommand, but allows an extension. Only As can come before that.
+func decodeExtensible(r *wire.Reader, t byte) (Command, error) {
+	if t != cmdExtended {
+		return decodeCommand(r, t)
+	}
+	fields := r.Rest() // they can be set only when the command exists
+	for range r.Count() {
+		r.Uint()
+		r.Bytes()
+	}
+	t = r.Byte()
+	if t == cmdAs { // would allow endless nesting
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeCommand(r, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := readExtension(wire.NewReader(fields), c); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// readExtension sets the fields of an extension in its command.
+func readExtension(r *wire.Reader, c Command) error {
+	count := r.Count()
+	if count == 0 {
+		return wire.ErrCorrupt
+	}
+	var last uint64
+	for range count {
+		tag := r.Uint()
+		value := wire.NewReader(r.Bytes())
+		if tag > extNewest {
+			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
+		}
+		target, ok := c.(extensible)
+		if !ok || tag <= last || !target.setExtension(tag, value) {
+			return wire.ErrCorrupt
+		}
+		if err := value.Done(); err != nil {
+			return err
+		}
+		last = tag
+	}
+	return nil
+}
+
+func (c *Submit) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.Awaited {
+		w.put(extAwaited, nil)
+	} else if c.Unreported {
+		w.put(extUnreported, nil)
+	}
+	return w.out
+}
+
+func (c *Submit) setExtension(tag uint64, _ *wire.Reader) bool {
+	switch tag {
+	case extAwaited:
+		c.Awaited = true
+	case extUnreported:
+		c.Unreported = true
+		return !c.Awaited
+	default:
+		return false
+	}
+	return true
+}
