@@ -16,6 +16,7 @@ type step struct {
 	Contexts, Runs int
 	Go, Python     stepCode
 	Method         *methodCall // instead of Go and Python
+	Scatter        int         // random numbers to scatter, instead of all three
 }
 
 // stepCode is a step in one language. The expression Check must be true after all runs.
@@ -43,12 +44,13 @@ var cellSteps = []step{
 	{title: "n++ in eight contexts of 30 MB", Contexts: 8, Runs: 25,
 		Go:     stepCode{fmt.Sprintf(randomFloats, 3_750_000), "n++", "n == 25"},
 		Python: stepCode{"floats = numpy.random.random(3_750_000); n = 0", "n += 1", "n == 25"}},
+	{title: "scatter 40 MB over eight contexts", Contexts: 8, Runs: 3, Scatter: 5_000_000},
 }
 
 // pythonSteps does with ipyparallel what bench/internal/steps does with farm.
 const pythonSteps = `
 import json, logging, sys, time
-import ipyparallel
+import ipyparallel, numpy
 
 steps, medians = json.load(sys.stdin), []
 local = "127.0.0.1"
@@ -58,10 +60,17 @@ with cluster as client:
         view, code, times = client[:s["Contexts"]], s["Python"], []
         view.execute("import numpy; " + code["Setup"], block=True)
         for _ in range(s["Runs"]):
+            numbers = numpy.random.random(s["Scatter"])
             begun = time.perf_counter()
-            view.execute(code["Step"], block=True)
+            if s["Scatter"]:
+                view.scatter("xs", numbers, block=True)
+            else:
+                view.execute(code["Step"], block=True)
             times.append(1000 * (time.perf_counter() - begun))
-        view.execute("assert " + code["Check"], block=True)
+        if s["Scatter"]:
+            assert numpy.array_equal(view.gather("xs", block=True), numbers)
+        else:
+            view.execute("assert " + code["Check"], block=True)
         medians.append(sorted(times)[len(times) // 2])
 print(json.dumps(medians))
 `

@@ -26,6 +26,7 @@ import (
 // last call must have returned Want.
 type step struct {
 	Contexts, Runs int
+	Scatter        int // numbers to scatter, instead of a cell
 	Go             struct{ Setup, Step, Check string }
 	Method         struct {
 		Setup, Step string
@@ -84,6 +85,9 @@ func run() (err error) {
 }
 
 func (s step) measureCell(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
+	if s.Scatter > 0 {
+		return s.measureScatter(ctx, client)
+	}
 	view := s.view(client, fmt.Sprint("c", s.Contexts))
 	if _, err := view.Exec(ctx, s.Go.Setup); err != nil {
 		return 0, err

@@ -15,6 +15,7 @@ const maxHashing = 32
 // hasher hashes the chunks of a value on all processors, and passes them on in their order.
 type hasher struct {
 	emit    func(chunk.Chunk) error
+	known   Known
 	pending []chan chunk.Chunk
 }
 
@@ -24,7 +25,8 @@ func (h *hasher) add(b []byte) error {
 		return h.emit(chunk.New(b))
 	}
 	hashed := make(chan chunk.Chunk, 1)
-	go func() { hashed <- chunk.New(b) }()
+	known := h.known
+	go func() { hashed <- known.chunkOf(b) }()
 	h.pending = append(h.pending, hashed)
 	return h.drain(min(2*runtime.GOMAXPROCS(0), maxHashing))
 }
@@ -42,8 +44,8 @@ func (h *hasher) drain(left int) error {
 }
 
 // hashAll returns a chunk for each piece.
-func hashAll(pieces func(yield func([]byte) bool)) (chunks []chunk.Chunk) {
-	h := hasher{emit: func(c chunk.Chunk) error {
+func hashAll(pieces func(yield func([]byte) bool), known Known) (chunks []chunk.Chunk) {
+	h := hasher{known: known, emit: func(c chunk.Chunk) error {
 		chunks = append(chunks, c)
 		return nil
 	}}
@@ -56,12 +58,12 @@ func hashAll(pieces func(yield func([]byte) bool)) (chunks []chunk.Chunk) {
 
 // Split returns the same as chunk.Split, but hashes the chunks on all processors.
 func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
-	return describe(chunk.Cut(value))
+	return describe(chunk.Cut(value), nil)
 }
 
 // describe returns the manifest and the chunks for the pieces of a value.
-func describe(pieces func(yield func([]byte) bool)) (m chunk.Manifest, chunks []chunk.Chunk) {
-	chunks = hashAll(pieces)
+func describe(pieces func(yield func([]byte) bool), known Known) (m chunk.Manifest, chunks []chunk.Chunk) {
+	chunks = hashAll(pieces, known)
 	for _, c := range chunks {
 		m.Size += uint64(len(c.Bytes))
 		m.Chunks = append(m.Chunks, c.Hash)

@@ -164,13 +164,13 @@ func (x *change) refuse(err error) error {
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
 // change as chunks, and replaces them by manifests. It has the errors of change.plan.
-func (n *Service) patchTask(ns string, d *scheduler.Delta) (*scheduler.Submit, error) {
+func (n *Service) patchTask(ns string, d *scheduler.Delta, known transfer.Known) (*scheduler.Submit, error) {
 	for _, it := range d.Put {
 		if size := len(it.Value); size > scheduler.MaxValueBytes {
 			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, scheduler.MaxValueBytes)
 		}
 	}
-	if err := n.values.MoveToChunks(n.life.Ctx, ns, d); err != nil {
+	if err := n.values.MoveToChunks(n.life.Ctx, ns, d, known); err != nil {
 		return nil, err
 	}
 	if !d.HasChunks() {
@@ -206,5 +206,5 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	}
 	delta := values.DeltaOf(d)
 	delta.At = version + 1
-	return n.patchTask(x.q.Namespace, &delta)
+	return n.patchTask(x.q.Namespace, &delta, nil)
 }

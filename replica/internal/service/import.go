@@ -44,7 +44,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		if !n.checkImport(c, q, &change) {
 			return
 		}
-		task, err := n.patchTask(q.GetNamespace(), &change)
+		task, err := n.patchTask(q.GetNamespace(), &change, nil)
 		if err != nil {
 			n.router.Retry(c, err)
 			return

@@ -63,7 +63,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		return nil, err
 	}
 	defer release()
-	text.Value, err = n.values.LoadItem(text)
+	text.Value, now.uploaded, err = n.values.LoadUpload(text)
 	if errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err) || headroom.IsRefusal(err) {
 		return nil, err
 	}
@@ -127,6 +127,8 @@ type content struct {
 	version uint64
 	busy    bool            // earlier tasks can change the items before a set has its turn
 	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
+
+	uploaded transfer.Known // chunks of the new value, if it is large
 }
 
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
@@ -166,7 +168,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		now.version++
 		d.Apply(now.items)
 	}
-	return x.n.patchTask(x.q.Namespace, &delta)
+	return x.n.patchTask(x.q.Namespace, &delta, now.uploaded)
 }
 
 // declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
