@@ -9,16 +9,17 @@ import (
 	"farm/internal/wire"
 )
 
-// The records of chunks have random keys, so each flush writes most of their pages again. Besides, many input
-// files are removed after a few seconds. The machine therefore skips periodic flushes while chunks keep changing.
+// The records of chunks and of many objects have scattered keys, so each flush writes most of their pages again. Besides,
+// many input files are removed after a few seconds. The machine therefore skips periodic flushes while it is busy.
 // The log protects the changes meanwhile, and the limits of a generation still apply.
 //
 // A node notices that its log has lost its end because the state file knows a later entry. So in place of a
 // skipped flush, the machine writes the index of the last applied entry.
 const (
-	delayLevel        = 4 // feature level from which flushes are skipped; earlier releases ignore that index
-	busyChunks        = 8 // changes of chunks in one period from which its flush is skipped
-	maxSkippedFlushes = 9 // in a row
+	delayLevel        = 4   // feature level from which flushes are skipped; earlier releases ignore that index
+	busyChunks        = 8   // changes of chunks in one period from which its flush is skipped
+	busyRecords       = 500 // the same for newly changed records of any kind
+	maxSkippedFlushes = 9   // in a row
 )
 
 var loggedKey = []byte("logged") // in the meta bucket
@@ -27,15 +28,16 @@ var loggedKey = []byte("logged") // in the meta bucket
 type flushDelay struct {
 	periods int
 	chunks  int // changes of chunks in them
+	records int // changed records in them
 }
 
 // skipsFlush ends a period, and reports whether its flush should be skipped.
 func (m *Machine) skipsFlush(d *flushDelay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	busy := m.overlay.Current.Chunks-d.chunks >= busyChunks
-	d.periods++
-	d.chunks = m.overlay.Current.Chunks
+	changed := m.overlay.Current
+	busy := changed.Chunks-d.chunks >= busyChunks || len(changed.Records)-d.records >= busyRecords
+	*d = flushDelay{periods: d.periods + 1, chunks: changed.Chunks, records: len(changed.Records)}
 	return busy && d.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
 }
 

@@ -44,7 +44,7 @@ type MachineOptions struct {
 	// Dir is the data folder. It contains state.db and, while Restore or Shrink replaces that,
 	// a temporary file. Only one machine at a time can use it.
 	Dir string
-	// FlushEvery is the time between two flushes. The default is 500 ms. While chunks keep changing, a flush can
+	// FlushEvery is the time between two flushes. The default is 500 ms. Under load, a flush can
 	// come up to ten times as late.
 	FlushEvery time.Duration
 	// FlushRecords is the number of changed records that starts a flush before FlushEvery is over.
