@@ -32,9 +32,12 @@ const (
 
 // tellNotice shows the first notice of the workers, and further warnings. A harmless notice must not hide them.
 func (r *resultFile) tellNotice(notice string) {
+	if notice == "" {
+		return
+	}
 	start := fmt.Sprintf("%.*s", noticeStart, notice)
 	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
-	isNew := notice != "" && !slices.Contains(r.side.noticed, start)
+	isNew := !slices.Contains(r.side.noticed, start)
 	if matters && isNew && len(r.side.noticed) < maxNotices {
 		r.io.Message("%s", console.Visible(notice))
 		r.side.noticed = append(r.side.noticed, start)
