@@ -247,17 +247,18 @@ func (p *Process) limitThreads(threads int64) {
 
 // watch enforces Limits.Memory until the process ends.
 func (p *Process) watch(isOneOfMany bool) {
-	tick := time.NewTicker(watchInterval)
+	tick := time.NewTimer(watchInterval)
 	defer tick.Stop()
-	var rest procfs.Rest
+	var calm procfs.Calm
 	for {
 		select {
 		case <-p.done:
 			return
 		case <-tick.C:
-			if !isOneOfMany || !rest.Lasts(p.reader.CPU()) {
+			if !isOneOfMany || !calm.Lasts(p.reader.CPU()) {
 				p.Usage()
 			}
+			tick.Reset(procfs.UntilTick(watchInterval))
 		}
 	}
 }

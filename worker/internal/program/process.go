@@ -68,7 +68,7 @@ type process struct {
 	idleSince  time.Time
 	inOwnSlot  bool          // its last call had a slot of its deployment
 	sample     sandbox.Usage // the last one
-	sampleRest procfs.Rest
+	sampleCalm procfs.Calm
 }
 
 // start starts the child of a process that has its executable and its folder.
@@ -155,9 +155,9 @@ func (p *process) watch() {
 	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
 		exceeded(err)
 	}
-	var rest procfs.Rest
-	rests := func() bool { return p.isOneOfMany && rest.Lasts(p.meter.CPU()) }
-	p.stopWatch = p.folder.WatchUnless(rests, p.child.HiddenBytes, exceeded)
+	var calm procfs.Calm
+	isCalm := func() bool { return p.isOneOfMany && calm.Lasts(p.meter.CPU()) }
+	p.stopWatch = p.folder.WatchUnless(isCalm, p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
 		p.hiddenAt = time.Now()
 		if p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
@@ -186,7 +186,10 @@ func (p *process) rest() bool {
 
 // Sample implements runner.Process.
 func (p *process) Sample() (cpu time.Duration, memory int64) {
-	if !p.isOneOfMany || !p.sampleRest.Lasts(p.meter.CPU()) {
+	if p.isOneOfMany {
+		p.sample.CPU = p.meter.CPU() // it shows when a waiting call wakes up
+	}
+	if !p.isOneOfMany || !p.sampleCalm.Lasts(p.sample.CPU) {
 		p.sample = p.child.Usage()
 	}
 	return p.sample.CPU, p.sample.Memory

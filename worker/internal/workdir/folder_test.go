@@ -379,3 +379,22 @@ func TestKeptTemporaryFilesCountUntilRelease(t *testing.T) {
 	f.Release()
 	expectTree(t, r.prepared(Contents{}).Temp(), tree{})
 }
+
+// fallocate takes gigabytes in no processor time.
+func TestWatchMeasuresACalmCallWhenTheDiskFills(t *testing.T) {
+	r := newRig(t, Config{FolderBytes: 1 << 20})
+	var taken atomic.Int64
+	r.space = func(string) (space, error) { return space{1<<40 - taken.Load(), 1 << 40}, nil }
+	ticks := 0
+	isCalm := func() bool {
+		ticks++
+		if ticks == 2 {
+			taken.Store(2 << 20)
+		}
+		return ticks > 1
+	}
+	exceeded := make(chan error, 1)
+	stop := r.prepared(Contents{}).WatchUnless(isCalm, taken.Load, func(err error) { exceeded <- err })
+	defer stop()
+	expectTaskError(t, soon(t, exceeded), false, "more than 1 MiB")
+}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/chunk/bundle"
+	"farm/internal/run/sandbox/procfs"
 )
 
 // Limits of what a call writes, in addition to Config.FolderBytes.
@@ -61,9 +62,10 @@ func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) 
 	return f.WatchUnless(nil, hidden, exceeded)
 }
 
-// WatchUnless is like Watch, but skips a measurement if rests reports that the call cannot have written. rests can be nil.
-func (f *Folder) WatchUnless(rests func() bool, hidden func() int64, exceeded func(error)) (stop func()) {
-	w := &watch{Folder: f, rests: rests, hidden: hidden, exceeded: exceeded}
+// WatchUnless is like Watch, but skips a measurement if isCalm reports that the call has hardly run, and
+// the free space suggests no problem. isCalm can be nil, and must first return false.
+func (f *Folder) WatchUnless(isCalm func() bool, hidden func() int64, exceeded func(error)) (stop func()) {
+	w := &watch{Folder: f, isCalm: isCalm, hidden: hidden, exceeded: exceeded}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(watchInterval, w.tick)
@@ -90,7 +92,7 @@ func (f *Folder) CheckUse(hidden func() int64) error {
 
 type watch struct {
 	*Folder
-	rests    func() bool
+	isCalm   func() bool
 	hidden   func() int64
 	exceeded func(error)
 	stopped  atomic.Bool
@@ -109,8 +111,8 @@ func (w *watch) tick() {
 	if w.stopped.Load() {
 		return
 	}
-	if w.rests != nil && w.rests() {
-		w.timer.Reset(watchInterval)
+	if w.isCalm != nil && w.isCalm() && !w.suspects(w.dir.recentSpace()) { // fallocate needs no processor time
+		w.timer.Reset(procfs.UntilTick(watchInterval))
 		return
 	}
 	begun := time.Now()
@@ -119,6 +121,29 @@ func (w *watch) tick() {
 		return
 	}
 	w.timer.Reset(max(watchInterval, time.Since(begun)))
+}
+
+// suspects reports whether the disk is low, or has lost so much space that the call could exceed its limit.
+func (w *watch) suspects(disk space) bool {
+	return disk.low() || w.dir.exceeds(w.used+w.free-disk.free)
+}
+
+// sharedSpace is one measurement of the disk for all calm calls of a tick.
+type sharedSpace struct {
+	mu   sync.Mutex
+	disk space
+	at   time.Time
+}
+
+func (d *Dir) recentSpace() space {
+	s := &d.lastSpace
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.at) > watchInterval/2 {
+		s.disk, _ = d.space(d.folders) // zero after an error, which is never low
+		s.at = time.Now()
+	}
+	return s.disk
 }
 
 func (w *watch) check(now time.Time) error {
@@ -130,7 +155,7 @@ func (w *watch) check(now time.Time) error {
 	if err != nil {
 		disk = space{} // never low
 	}
-	if now.Before(w.next) && !disk.low() && !d.exceeds(w.used+w.free-disk.free) {
+	if now.Before(w.next) && !w.suspects(disk) {
 		return nil
 	}
 	before := w.used

@@ -88,6 +88,7 @@ type Dir struct {
 	freeIdle   func()              // see OnFull; can be nil
 	writers    *semaphore.Weighted // see WithRoom
 	space      func(path string) (space, error)
+	lastSpace  sharedSpace
 	writeProbe func(path string) error
 
 	closed     chan struct{}

@@ -2,22 +2,35 @@ package procfs
 
 import "time"
 
-// maxSkips is the number of measurements in a row that a Rest saves. Some systems count processor time only in large steps.
-const maxSkips = 10
+const (
+	// calmCPU is the processor time below which a child cannot have allocated or written more than some tens of MB.
+	calmCPU = 10 * time.Millisecond
+	// maxSkips is the number of measurements in a row that a Calm saves, so that a small excess is noticed too.
+	maxSkips = 40
+)
 
-// Rest saves regular measurements of a child that has not run since the last one. Reading its processor time costs a
-// tenth of such a measurement, and a worker can have hundreds of children that sleep. It is not safe for concurrent use.
-type Rest struct {
-	cpu   time.Duration
+// Calm saves regular measurements of a child that has hardly run since the last one. Reading its processor time costs a
+// tenth of such a measurement, and a worker can have hundreds of children that wait. It is not safe for concurrent use.
+type Calm struct {
+	cpu   time.Duration // at the last measurement; 0 if unknown
 	skips int
 }
 
 // Lasts reports whether the caller can skip a measurement, given the present result of Reader.CPU.
-func (r *Rest) Lasts(cpu time.Duration) bool {
-	if cpu == 0 || cpu != r.cpu || r.skips == maxSkips {
-		*r = Rest{cpu: cpu}
+func (c *Calm) Lasts(cpu time.Duration) bool {
+	isUnknown := cpu == 0 || c.cpu == 0
+	if isUnknown || cpu-c.cpu >= calmCPU || c.skips == maxSkips {
+		*c = Calm{cpu: cpu}
 		return false
 	}
-	r.skips++
+	c.skips++
 	return true
+}
+
+var firstTick = time.Now()
+
+// UntilTick returns the time until the next tick of an interval. All callers get the same ticks, so that hundreds of
+// children wake their worker once in each interval, and not once each.
+func UntilTick(interval time.Duration) time.Duration {
+	return interval - time.Since(firstTick).Abs()%interval
 }
