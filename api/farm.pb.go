@@ -2619,6 +2619,8 @@ type Submit struct {
 	// Nodes ignore this field below feature level 9.
 	Awaited      bool `protobuf:"varint,980,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	ReportsWaits bool `protobuf:"varint,981,opt,name=reports_waits,json=reportsWaits,proto3" json:"reports_waits,omitempty"` // the client sets awaited and sends Hear, unlike those of release 0.8
+	// Without wait: the reply for a new task may wait so long for its end, see Task.lingered. Nodes can shorten or ignore it.
+	Linger int64 `protobuf:"varint,1020,opt,name=linger,proto3" json:"linger,omitempty"`
 	// Labels and handlers that the worker must have, sorted: "label:key=value", "handler:name".
 	Needs  []string `protobuf:"bytes,10,rep,name=needs,proto3" json:"needs,omitempty"`
 	Queue  string   `protobuf:"bytes,11,opt,name=queue,proto3" json:"queue,omitempty"` // empty: "default"
@@ -2775,6 +2777,13 @@ func (x *Submit) GetReportsWaits() bool {
 		return x.ReportsWaits
 	}
 	return false
+}
+
+func (x *Submit) GetLinger() int64 {
+	if x != nil {
+		return x.Linger
+	}
+	return 0
 }
 
 func (x *Submit) GetNeeds() []string {
@@ -7055,6 +7064,7 @@ type Task struct {
 	Namespace   string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Job         string                 `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
 	State       string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Lingered    bool                   `protobuf:"varint,1020,opt,name=lingered,proto3" json:"lingered,omitempty"` // the Submit has created this task, which has ended within Submit.linger
 	Attempt     uint32                 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Worker      string                 `protobuf:"bytes,6,opt,name=worker,proto3" json:"worker,omitempty"`
 	Value       []byte                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"` // JSON
@@ -7201,6 +7211,13 @@ func (x *Task) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *Task) GetLingered() bool {
+	if x != nil {
+		return x.Lingered
+	}
+	return false
 }
 
 func (x *Task) GetAttempt() uint32 {
@@ -18695,7 +18712,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xd4\b\n" +
+	" \x01(\tR\rchangedCommon\"\xed\b\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18708,7 +18725,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04wait\x18\t \x01(\bR\x04wait\x12\x1a\n" +
 	"\bdetached\x18i \x01(\bR\bdetached\x12\x19\n" +
 	"\aawaited\x18\xd4\a \x01(\bR\aawaited\x12$\n" +
-	"\rreports_waits\x18\xd5\a \x01(\bR\freportsWaits\x12\x14\n" +
+	"\rreports_waits\x18\xd5\a \x01(\bR\freportsWaits\x12\x17\n" +
+	"\x06linger\x18\xfc\a \x01(\x03R\x06linger\x12\x14\n" +
 	"\x05needs\x18\n" +
 	" \x03(\tR\x05needs\x12\x14\n" +
 	"\x05queue\x18\v \x01(\tR\x05queue\x12\x10\n" +
@@ -19063,12 +19081,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x83\x13\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa0\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03job\x18\x03 \x01(\tR\x03job\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\x12\x18\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
+	"\blingered\x18\xfc\a \x01(\bR\blingered\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06worker\x18\x06 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05value\x18\a \x01(\fR\x05value\x12\x12\n" +

@@ -156,10 +156,16 @@ type Submitted struct {
 	// existing task can be the one from the first request.
 	Existing State `json:",omitempty"`
 	c        *Client
+	ended    *api.Task // nil unless the answer to the submission had the outcome
 }
 
 // Wait waits until the task has ended. See Client.Wait.
-func (h *Submitted) Wait(ctx context.Context) (*Info, error) { return h.c.Wait(ctx, h.ID) }
+func (h *Submitted) Wait(ctx context.Context) (*Info, error) {
+	if h.ended != nil {
+		return h.c.finalResult(ctx, h.ended)
+	}
+	return h.c.Wait(ctx, h.ID)
+}
 
 // Get returns the current description of the task. See Client.Get.
 func (h *Submitted) Get(ctx context.Context) (*Info, error) { return h.c.Get(ctx, h.ID) }
@@ -189,8 +195,12 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 		return nil, nil, err
 	}
 	noteDetached(ctx, msg)
+	msg.Linger = int64(awaited.Linger(ctx))
 	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
+		if msg.Linger > 0 && ctx.Err() != nil { // the task may exist
+			awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
+		}
 		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	return msg, r.GetTask(), nil
@@ -198,6 +208,9 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 
 // submitted returns the handle for the answer to a submission.
 func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
+	if answer.GetLingered() {
+		return &Submitted{ID: msg.Id, c: c, ended: answer}
+	}
 	if isDuplicate(msg, answer.GetId()) || holderIsGone(msg, answer) {
 		return &Submitted{ID: answer.GetId(), Duplicate: true, c: c}
 	}

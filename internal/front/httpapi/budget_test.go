@@ -205,7 +205,7 @@ func testResultsReserveMemory(t *testing.T, u user) {
 	shared := newBudgets()
 	const size = 1 << 20 * memoryPerResultByte
 	c := &call{ctx: t.Context(), r: httptest.NewRequest(http.MethodGet, "/", nil), farm: u.farm.Client, budgets: shared, wait: time.Minute}
-	must(c.awaitTask(h.ID, ""))(t)
+	must(c.awaitTask(h.ID, "", h.Wait))(t)
 	if shared.results.budget.TryTake(c.token, MaxResultMemory/2-size+1) != nil {
 		t.Fatal("the result has reserved too little")
 	}

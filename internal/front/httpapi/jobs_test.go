@@ -31,7 +31,7 @@ func TestJobs(t *testing.T) {
 		{"files of the node", testFilesOfTheNode}, {"rights", testRightsToJobs}, {"pages", testPagesOfJobs}, {"broken connections", testBrokenConnections},
 		{"role before body", testRoleBeforeBody}, {"slow senders", testSlowSenders}, {"large bodies", testLargeBodies},
 		{"large results", testResultsReserveMemory}, {"large variables", testVariablesReserveMemory},
-		{"repeated keys", testRepeatedKeys}, {"raised limits", testRaisedLimits}, {"verdicts", testVerdicts}, {"hearing", testHearing},
+		{"repeated keys", testRepeatedKeys}, {"raised limits", testRaisedLimits}, {"verdicts", testVerdicts}, {"hearing", testHearing}, {"linger", testLinger},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, f.user(t, 0)) })
 	}

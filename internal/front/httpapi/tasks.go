@@ -96,15 +96,11 @@ func (c *call) submit(t tasks.Task) error {
 		return err
 	}
 	t.ID = id
-	ctx := c.ctx
-	if c.wait > 0 {
-		ctx = awaited.Context(ctx)
-	}
-	h, err := c.farm.Submit(ctx, t)
+	h, err := c.send(t)
 	if err != nil {
 		return err
 	}
-	if id != "" && !h.Duplicate {
+	if id != "" && h.Existing != "" {
 		if err := c.compareWithTask(&t); err != nil {
 			return err
 		}
@@ -115,7 +111,7 @@ func (c *call) submit(t tasks.Task) error {
 		}
 	}
 	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
-	info, err := c.awaitTask(h.ID, t.Call)
+	info, err := c.awaitTask(h.ID, t.Call, h.Wait)
 	if err != nil {
 		return err
 	}
@@ -126,6 +122,27 @@ func (c *call) submit(t tasks.Task) error {
 		return writeJSON(c.w, http.StatusOK, answer)
 	}
 	return writeJSON(c.w, http.StatusCreated, answer)
+}
+
+// maxLingeringBody limits the bodies that stay in memory while their submission waits for the task. Such a body needs
+// less than its connection, so it leaves the budget of the token.
+const maxLingeringBody = 1 << 10
+
+// send passes a task to the farm. If the request waits, a quick task can end before send returns.
+func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
+	if c.wait == 0 {
+		return c.farm.Submit(c.ctx, t)
+	}
+	// An election repeats an unanswered submission, which would run a task again that has already expired.
+	if t.Keep != 0 || len(c.body) > maxLingeringBody {
+		return c.farm.Submit(awaited.Context(c.ctx), t)
+	}
+	c.dropBody()
+	linger := min(c.wait/2, awaited.MaxLinger)
+	began := time.Now()
+	h, err := c.farm.Submit(awaited.Lingering(c.ctx, linger), t)
+	c.wait -= min(time.Since(began), linger)
+	return h, err
 }
 
 // MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit.
@@ -144,10 +161,10 @@ func size(t tasks.Task) int {
 
 // awaitTask waits for a task if the request asks for that, and returns it. submittedCall is Task.Call if this request has
 // submitted the task.
-func (c *call) awaitTask(id, submittedCall string) (*tasks.Info, error) {
+func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*tasks.Info, error)) (*tasks.Info, error) {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
-		info, err = c.farm.Wait(budget.ForResults(ctx, c.reserveResult), id)
+		info, err = wait(budget.ForResults(ctx, c.reserveResult))
 		if info != nil {
 			err = nil // info has the error of the task
 		} else {
@@ -167,7 +184,7 @@ func (c *call) getTask(id string) (*tasks.Info, error) {
 }
 
 func (c *call) answerAfterWait(id string) error {
-	info, err := c.awaitTask(id, "")
+	info, err := c.awaitTask(id, "", func(ctx context.Context) (*tasks.Info, error) { return c.farm.Wait(ctx, id) })
 	if err != nil {
 		return err
 	}

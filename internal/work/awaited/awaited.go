@@ -12,9 +12,24 @@ import (
 type key struct{}
 
 // Context returns a context for submissions and watches whose outcomes the caller will pass on to its user.
-func Context(ctx context.Context) context.Context { return context.WithValue(ctx, key{}, true) }
+func Context(ctx context.Context) context.Context { return Lingering(ctx, 0) }
 
-// In reports whether a context comes from Context.
+// MaxLinger is far below the time after which a client takes an unanswered submission for lost.
+const MaxLinger = 500 * time.Millisecond
+
+// Lingering is like Context, but lets Client.Submit wait up to d for the end of the task. Submitted.Wait
+// then needs no request.
+func Lingering(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, key{}, d)
+}
+
+// Linger returns the time that Lingering has put into a context, or 0.
+func Linger(ctx context.Context) time.Duration {
+	d, _ := ctx.Value(key{}).(time.Duration)
+	return d
+}
+
+// In reports whether a context comes from Context or Lingering.
 func In(ctx context.Context) bool { return ctx.Value(key{}) != nil }
 
 // leaveTimeout limits the last request of a caller that stops waiting.

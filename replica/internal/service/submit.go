@@ -58,7 +58,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		case err != nil:
 			n.router.Retry(c, err)
 		case r.Code == scheduler.OK:
-			n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, Job: s.Job, State: scheduler.Queued.String(), Order: r.Order})
+			n.answerNewTask(c, s, r.Order)
 		case r.Code == scheduler.Duplicate && r.Detail != "":
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
 		case r.Code == scheduler.Duplicate:
