@@ -4,6 +4,7 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
+	"math/bits"
 	"unicode/utf8"
 
 	"golang.org/x/tools/go/ssa"
@@ -121,6 +122,19 @@ func (f *funcCompiler) compileShift(dst int32, o token.Token, x, y ssa.Value, b 
 func (f *funcCompiler) compileDivide(dst int32, o token.Token, x, y ssa.Value, b *types.Basic) {
 	signed := b.Info()&types.IsUnsigned == 0
 	left := f.operand(x).num * 8
+	if k, ok := f.smallConst(y); ok && k > 0 && k&(k-1) == 0 {
+		i := instr{op: opDivPow2, a: dst * 8, b: left, c: k - 1, d: int32(bits.TrailingZeros32(uint32(k)))}
+		switch {
+		case signed && o == token.REM:
+			i.op = opRemPow2
+		case o == token.REM:
+			i.op = opAndK
+		case !signed:
+			i.op, i.c = opShrUK, i.d
+		}
+		f.emit(i)
+		return
+	}
 	if k, ok := f.smallConst(y); ok && signed && k != 0 && k != -1 {
 		i := instr{op: opDivK, a: dst * 8, b: left, c: k}
 		if o == token.REM {
@@ -262,15 +276,8 @@ func (f *funcCompiler) compileEqual(dst int32, o token.Token, x, y ssa.Value) {
 
 func (f *funcCompiler) compileEqualValues(dst int32, neg bool, left, right regs, t *vmType) {
 	ty := t.shape
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		var a, b rtype.Pointer
-		if ty.boxed {
-			a, b = *rtype.At[rtype.Pointer](pregs, left.ptr*8), *rtype.At[rtype.Pointer](pregs, right.ptr*8)
-		} else {
-			a, b = rtype.New(ty.runtimeType), rtype.New(ty.runtimeType)
-			ty.store(a, rtype.Add(pregs, int(left.ptr)*8), rtype.Add(nregs, int(left.num)*8))
-			ty.store(b, rtype.Add(pregs, int(right.ptr)*8), rtype.Add(nregs, int(right.num)*8))
-		}
+	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
+		a, b := t.operandMemory(ty, pregs, nregs, left, 0), t.operandMemory(ty, pregs, nregs, right, 1)
 		setBool(nregs, dst*8, rtype.Equal(ty.runtimeType, a, b) != neg)
 	})
 }

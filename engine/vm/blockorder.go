@@ -80,6 +80,8 @@ func (o *blockOrder) visit(b *ssa.BasicBlock, seen []bool) {
 	o.blocks = append(o.blocks, b)
 }
 
+func (o *blockOrder) hasLoop() bool { return slices.Max(o.loopDepth) > 0 }
+
 // isBackEdge reports whether a jump from one block to another goes backwards.
 func (o *blockOrder) isBackEdge(from, to *ssa.BasicBlock) bool {
 	return o.position[to.Index] <= o.position[from.Index]

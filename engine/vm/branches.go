@@ -14,8 +14,7 @@ func (f *funcCompiler) compileJump(x *ssa.Jump) {
 	if last := f.shortLoopHeader(to); last != nil && f.order.isBackEdge(from, to) {
 		for _, in := range to.Instrs { // repeat the condition of the loop at its end, which saves a jump
 			if in != ssa.Instruction(last) && !f.fused[in] {
-				f.tempUsed = regs{}
-				f.compileInstr(in)
+				f.compileAndDescribe(in)
 			}
 		}
 		f.tempUsed = regs{}
@@ -166,7 +165,7 @@ func (f *funcCompiler) operandsOverwritten(at int) bool {
 
 // removeInstr removes an instruction. No jump may lead to it or across it.
 func (f *funcCompiler) removeInstr(at int) {
-	f.code.instrs, f.code.positions = slices.Delete(f.code.instrs, at, at+1), slices.Delete(f.code.positions, at, at+1)
+	f.code.instrs, f.code.origins = slices.Delete(f.code.instrs, at, at+1), slices.Delete(f.code.origins, at, at+1)
 }
 
 // addJumps maps an addition and a conditional jump to the operation that does both.

@@ -56,7 +56,6 @@ func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode 
 		need := regs{g.nextFree.ptr + g.tempMax.ptr, g.nextFree.num + g.tempMax.num}
 		if need.ptr <= frame.ptr && need.num <= frame.num {
 			g.finish()
-			c.once.Do(func() {})
 			c.ready.Store(true)
 			return c
 		}
@@ -247,6 +246,14 @@ func (f *funcCompiler) compileMinMax(isMin bool, args []ssa.Value, dst regs) {
 	var at []regs
 	for _, a := range args {
 		at = append(at, f.operand(a))
+	}
+	if o, ok := minMaxOp(isMin, b); ok && len(at) > 1 {
+		best := at[0]
+		for _, x := range at[1:] {
+			f.emit(instr{op: o, a: dst.num * 8, b: best.num * 8, c: x.num * 8})
+			best = dst
+		}
+		return
 	}
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 		best := at[0]

@@ -1,8 +1,6 @@
 package vm
 
 import (
-	"go/token"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/tools/go/ssa"
@@ -27,12 +25,13 @@ type op uint16
 // the names: K for an immediate second operand, U for unsigned integers, F for float64, F32 for
 // float32, and Ptr for pointers.
 const (
-	opMoveP      op = iota + 1 // P a = P b
-	opMoveN                    // N a = N b
-	opConstInt32               // N a = K b
-	opConstNum                 // N a = nums[b]
-	opConstPtr                 // P a = ptrs[b]
-	opNil                      // P a = nil
+	opLabel      op = iota // the target of jumps; exists only in the optimiser
+	opMoveP                // P a = P b
+	opMoveN                // N a = N b
+	opConstInt32           // N a = K b
+	opConstNum             // N a = nums[b]
+	opConstPtr             // P a = ptrs[b]
+	opNil                  // P a = nil
 
 	// Loads from the address P b + K c.
 	opLoadI8
@@ -69,11 +68,22 @@ const (
 	opIndexLoad64  // N a = element
 	opIndexLoadI32 // N a = element
 	opIndexLoadU8  // N a = element
+	opIndexLoadI8  // N a = element
+	opIndexLoadU32 // N a = element
 	opIndexLoadPtr // P a = element
 	opIndexStore64 // element = N a
 	opIndexStore8  // element = N a
+	opIndexStore32 // element = N a
+	opIndexAdd     // element += N a
+	opIndexAddF    // element += N a
+	opIndexField64 // N a = the word at byte x>>1 of the element, whose size is K e
 	opIndexLoadStr // N a = byte N c of the string P b, N d
 	opIndex2Load64 // N a = element N e of the inner slice at element N c of the slice P b, N d
+	// Loads and stores of element N c of an array with K d words.
+	opArrayLoad64   // N a = element; the array is at the address P b + K e
+	opArrayStore64  // element = N a
+	opRegisterLoad  // N a = element; the array is in the registers from N b
+	opRegisterStore // element = N a
 	// Appends of one element: (P a, N e, N e+8) = append((P b, N c, N c+8), register d). The type
 	// of the elements is types[x].
 	opAppend8
@@ -97,6 +107,12 @@ const (
 	opShrUK // unsigned
 	opDivK  // signed; K c is neither 0 nor -1
 	opRemK
+	opDivPow2 // signed; the divisor is K c + 1, which is 1 << K d
+	opRemPow2
+	opMulAdd  // N a = N b + N c * N d + K e
+	opMulKAdd // N a = N b + N c * K d + K e
+	opMin     // signed
+	opMax
 	opDiv
 	opDivU
 	opRem
@@ -121,6 +137,10 @@ const (
 	opMulF
 	opDivF
 	opNegF
+	opMinF
+	opMaxF
+	opSqrtF
+	opAbsF
 	opAddF32
 	opSubF32
 	opMulF32
@@ -219,6 +239,12 @@ const (
 	opIsType    // N a = 1 if the dynamic type of the interface at P b is types[d]; x is 1 if its type word is an itab
 	opItabType  // P a = the type of the itab P b
 	opLenMap    // N a = the length of the map P b
+
+	// Calls without a frame: N a = numerics[e](P d, N b, N c).
+	opCallMath // the result depends only on the two numbers
+	opCallRandom
+
+	opCount // the number of operations
 )
 
 // funcCode is the code of one function: VM instructions, or a native function.
@@ -226,12 +252,15 @@ type funcCode struct {
 	machine *Machine
 	fn      *ssa.Function
 	name    string
-	once    sync.Once
 	ready   atomic.Bool
+
+	// Machine.compileMu guards these two fields.
+	tried   bool // the compilation has begun
+	failure any  // its panic, until a call reports it
 
 	native       nativeFunc
 	instrs       []instr
-	positions    []token.Pos
+	origins      []origin      // by the index of the instruction
 	start        rtype.Pointer // address of the first instruction
 	base         uint64        // start as a number
 	frameSize    regs          // registers of one frame; the frame of a callee begins after them
@@ -251,6 +280,7 @@ type funcCode struct {
 	types       []*vmType
 	callees     []*funcCode
 	invokeSites []*invokeSite
+	numerics    []numericFunc
 	goFuncs     []func(t *thread, pregs, nregs rtype.Pointer)
 	funcValue   atomic.Pointer[rtype.Func] // the function as a value, once the program has used it as one
 }
@@ -268,15 +298,30 @@ func (c *funcCode) compiled() *funcCode {
 }
 
 func (c *funcCode) compileOnce() {
-	c.once.Do(func() {
-		if c.fn.Blocks == nil {
-			c.native = c.machine.bindNative(c)
-		} else {
-			compileFunc(c)
-		}
-		c.ready.Store(true)
-	})
+	c.machine.compileMu.Lock()
+	defer c.machine.compileMu.Unlock()
+	c.tryCompile()
+	if failure := c.failure; failure != nil {
+		c.failure = nil
+		panic(failure)
+	}
 	if !c.ready.Load() {
 		panic(&compileError{msg: "the vm engine could not compile the function " + c.name})
 	}
+}
+
+// tryCompile compiles a function unless that has begun already. It only records a failure, because
+// inlining also compiles functions that the program never calls. The caller must hold compileMu.
+func (c *funcCode) tryCompile() {
+	if c.tried {
+		return
+	}
+	c.tried = true
+	defer func() { c.failure = recover() }()
+	if c.fn.Blocks == nil {
+		c.native = c.machine.bindNative(c)
+	} else {
+		compileFunc(c)
+	}
+	c.ready.Store(true)
 }

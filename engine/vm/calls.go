@@ -164,7 +164,6 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 // nilFuncCode is the code of a nil function. It panics.
 var nilFuncCode = func() *funcCode {
 	c := &funcCode{native: func(*thread, rtype.Pointer, rtype.Pointer) { panicNilDereference() }}
-	c.once.Do(func() {})
 	c.ready.Store(true)
 	return c
 }()

@@ -29,6 +29,7 @@ type funcCompiler struct {
 	block        *ssa.BasicBlock
 	pos          token.Pos
 	groupRegs    map[*regGroup]regs
+	usedValues   []usedValue // see opaqueUses
 	// Index of the latest jump target. Optimisations must not change instructions before it.
 	barrier int
 	*plan
@@ -37,6 +38,7 @@ type funcCompiler struct {
 	prologue           []instr // instructions that load the constants of loops, executed once at the start
 	constRegs          map[any]regs
 	numIndexes         map[uint64]int32
+	ptrIndexes         map[rtype.Pointer]int32
 	typeIndexes        map[*vmType]int32
 }
 
@@ -51,17 +53,25 @@ type plan struct {
 	// relative to these. resultRegs has the values that are computed in the result registers of
 	// this function.
 	callRegs, resultRegs map[ssa.Value]regs
+
+	optimizes      bool                              // see mayOptimize
+	ownsConstants  bool                              // each constant gets registers of its own, so it can leave the loop of a caller
+	frameless      map[*ssa.Call]func(*funcCompiler) // emits a call that needs no frame
+	reserved       map[ssa.Value]bool                // see reserve
+	spareRegisters int32
 }
 
 func newPlan(fn *ssa.Function) *plan {
 	return &plan{
 		order: orderBlocks(fn), fused: map[ssa.Instruction]bool{}, fusedFloats: map[ssa.Value]fusedFloat{}, groups: map[ssa.Value]*regGroup{},
-		callRegs: map[ssa.Value]regs{}, resultRegs: map[ssa.Value]regs{},
+		callRegs: map[ssa.Value]regs{}, resultRegs: map[ssa.Value]regs{}, frameless: map[*ssa.Call]func(*funcCompiler){},
 	}
 }
 
 // makePlan fills in the plan.
 func (f *funcCompiler) makePlan() {
+	f.optimizes = mayOptimize(f.fn, f.order)
+	f.ownsConstants = f.optimizes && isSmall(f.fn) && !mayRecurse(f.fn)
 	for _, b := range f.fn.Blocks {
 		f.markFused(b)
 	}
@@ -96,11 +106,12 @@ func compileFunc(c *funcCode) {
 }
 
 func newFuncCompiler(c *funcCode, frame regs, p *plan) *funcCompiler {
-	c.instrs, c.positions, c.nums, c.ptrs, c.types, c.callees, c.invokeSites, c.goFuncs = nil, nil, nil, nil, nil, nil, nil, nil
+	c.instrs, c.origins, c.nums, c.ptrs, c.types, c.callees, c.invokeSites, c.goFuncs = nil, nil, nil, nil, nil, nil, nil, nil
+	c.numerics = nil
 	return &funcCompiler{
 		machine: c.machine, code: c, fn: c.fn, frameSize: frame, valueRegs: map[ssa.Value]regs{}, blockStarts: make([]int, len(c.fn.Blocks)),
 		plan: p, groupRegs: map[*regGroup]regs{}, constRegs: map[any]regs{}, numIndexes: map[uint64]int32{}, typeIndexes: map[*vmType]int32{},
-		runsDefersAtReturn: defersAtReturn(c.fn),
+		ptrIndexes: map[rtype.Pointer]int32{}, runsDefersAtReturn: defersAtReturn(c.fn),
 	}
 }
 
@@ -139,14 +150,25 @@ func (f *funcCompiler) compileBlocks() {
 				continue
 			}
 			f.setPosition(b, in)
-			f.tempUsed = regs{}
 			if p := receivers[in]; p != nil {
+				f.tempUsed = regs{}
 				f.emitNilCheck(f.operand(p).ptr)
 			}
-			f.compileInstr(in)
+			f.compileAndDescribe(in)
 		}
 	}
 	f.emitRecovery()
+}
+
+// compileAndDescribe emits the code for an ssa instruction, with the facts for the optimiser.
+func (f *funcCompiler) compileAndDescribe(in ssa.Instruction) {
+	f.tempUsed, f.usedValues = regs{}, f.usedValues[:0]
+	first := len(f.code.instrs)
+	f.compileInstr(in)
+	// A jump may repeat the condition of its loop, whose instructions have their own descriptions.
+	if _, isJump := in.(*ssa.Jump); f.optimizes && !isJump {
+		f.describe(in, first)
+	}
 }
 
 // setPosition sets the source position of the following instructions to that of in.
@@ -179,7 +201,8 @@ func (f *funcCompiler) emitRecovery() {
 	f.emit(instr{op: opReturn})
 }
 
-// finish puts the prologue before the other instructions and computes the offsets of all jumps.
+// finish puts the prologue before the other instructions, computes the offsets of all jumps, and
+// runs the optimiser.
 func (f *funcCompiler) finish() {
 	c := f.code
 	shift := len(f.prologue)
@@ -191,16 +214,20 @@ func (f *funcCompiler) finish() {
 		}
 	}
 	for at := range c.instrs {
-		if in := &c.instrs[at]; in.x&flagLocalTarget != 0 {
+		if in := &c.instrs[at]; opInfos[in.op].class == classJumps && in.x&flagLocalTarget != 0 {
 			in.x, in.a = in.x&^flagLocalTarget, (in.a-int32(at))*instrSize
 		}
 	}
 	c.recoverIndex += shift
 	c.instrs = slices.Concat(f.prologue, c.instrs)
-	c.positions = slices.Concat(make([]token.Pos, shift), c.positions)
+	c.origins = slices.Concat(make([]origin, shift), c.origins)
+	c.frameSize = f.frameSize
+	canGain := f.order.hasLoop() || len(f.reserved) > 0
+	if f.optimizes && canGain && c.frameSize.ptr+c.frameSize.num <= maxOptimizedRegisters {
+		optimize(c)
+	}
 	c.start = rtype.SliceData(c.instrs)
 	c.base = rtype.Address(c.start)
-	c.frameSize = f.frameSize
 	c.needPtrs, c.needNums = int(c.frameSize.ptr)+maxCallRegisters, int(c.frameSize.num)+maxCallRegisters
 }
 
@@ -253,7 +280,7 @@ func (f *funcCompiler) assignSignature() {
 
 func (f *funcCompiler) emit(i instr) int {
 	f.code.instrs = append(f.code.instrs, i)
-	f.code.positions = append(f.code.positions, f.pos)
+	f.code.origins = append(f.code.origins, origin{sourcePlace: sourcePlace{pos: f.pos}})
 	return len(f.code.instrs) - 1
 }
 
@@ -277,6 +304,12 @@ func (f *funcCompiler) setLabel(at int) {
 
 // resultOf returns the registers for the result of an instruction. The first call assigns them.
 func (f *funcCompiler) resultOf(v ssa.Value) regs {
+	r := f.assignResult(v)
+	f.usedValues = append(f.usedValues, usedValue{value: v, at: r, isResult: true})
+	return r
+}
+
+func (f *funcCompiler) assignResult(v ssa.Value) regs {
 	if r, ok := f.valueRegs[v]; ok {
 		return r
 	}
@@ -337,6 +370,12 @@ func (f *funcCompiler) calleeRegs() regs { return f.frameSize }
 // operand returns the registers that contain v. It loads a constant into temporary registers, or in
 // a loop into registers that the prologue sets once.
 func (f *funcCompiler) operand(v ssa.Value) regs {
+	r := f.findOperand(v)
+	f.usedValues = append(f.usedValues, usedValue{value: v, at: r})
+	return r
+}
+
+func (f *funcCompiler) findOperand(v ssa.Value) regs {
 	switch v.(type) {
 	case *ssa.Const, *ssa.Global, *ssa.Function:
 	default:
@@ -347,7 +386,12 @@ func (f *funcCompiler) operand(v ssa.Value) regs {
 		return r
 	}
 	if f.order.loopDepth[f.block.Index] == 0 {
-		r := f.temporary(f.shapeOf(v).size)
+		r, size := f.nextFree, f.shapeOf(v).size
+		if f.ownsConstants {
+			f.nextFree = r.plus(size)
+		} else {
+			r = f.temporary(size)
+		}
 		f.emitConstant(r, v)
 		return r
 	}
@@ -357,11 +401,11 @@ func (f *funcCompiler) operand(v ssa.Value) regs {
 	}
 	r := f.nextFree
 	f.nextFree = f.nextFree.plus(f.shapeOf(v).size)
-	body, pos := f.code.instrs, f.code.positions
-	f.code.instrs, f.code.positions = f.prologue, nil
+	body, pos := f.code.instrs, f.code.origins
+	f.code.instrs, f.code.origins = f.prologue, nil
 	f.emitConstant(r, v)
 	f.prologue = f.code.instrs
-	f.code.instrs, f.code.positions = body, pos
+	f.code.instrs, f.code.origins = body, pos
 	f.constRegs[key] = r
 	return r
 }
@@ -470,8 +514,17 @@ func (f *funcCompiler) emitPtr(at int32, p rtype.Pointer) {
 		f.emit(instr{op: opNil, a: at * 8})
 		return
 	}
-	f.code.ptrs = append(f.code.ptrs, p)
-	f.emit(instr{op: opConstPtr, a: at * 8, b: int32(len(f.code.ptrs) - 1)})
+	f.emit(instr{op: opConstPtr, a: at * 8, b: f.ptrIndex(p)})
+}
+
+func (f *funcCompiler) ptrIndex(p rtype.Pointer) int32 {
+	i, ok := f.ptrIndexes[p]
+	if !ok {
+		i = int32(len(f.code.ptrs))
+		f.ptrIndexes[p] = i
+		f.code.ptrs = append(f.code.ptrs, p)
+	}
+	return i
 }
 
 func (f *funcCompiler) emitNum(at int32, n uint64) {
@@ -479,13 +532,17 @@ func (f *funcCompiler) emitNum(at int32, n uint64) {
 		f.emit(instr{op: opConstInt32, a: at * 8, b: int32(n)})
 		return
 	}
+	f.emit(instr{op: opConstNum, a: at * 8, b: f.numIndex(n)})
+}
+
+func (f *funcCompiler) numIndex(n uint64) int32 {
 	i, ok := f.numIndexes[n]
 	if !ok {
 		i = int32(len(f.code.nums))
 		f.numIndexes[n] = i
 		f.code.nums = append(f.code.nums, n)
 	}
-	f.emit(instr{op: opConstNum, a: at * 8, b: i})
+	return i
 }
 
 func (f *funcCompiler) emitZero(dst regs, s *shape) {
@@ -615,13 +672,21 @@ func (f *funcCompiler) emitLoad(dst regs, base, off int32, t *vmType) {
 		f.emitNilCheck(base)
 	}
 	for _, x := range t.scalars {
-		at := dst.plus(x.regs)
-		i := instr{op: loadOps[x.kind], a: at.ptr * 8, b: base * 8, c: off + x.offset, d: at.num * 8}
-		if x.kind.isNumber() {
-			i.a = at.num * 8
-		}
-		f.emit(i)
+		f.emit(x.loadInstr(dst, base, off))
 	}
+}
+
+// loadInstr returns the instruction of emitLoad for one scalar.
+func (x scalar) loadInstr(dst regs, base, off int32) instr {
+	at := dst.plus(x.regs)
+	i := instr{op: loadOps[x.kind], a: at.ptr * 8, b: base * 8, c: off + x.offset}
+	switch {
+	case x.kind.isNumber():
+		i.a = at.num * 8
+	case x.kind == scalarStr || x.kind == scalarSlice:
+		i.d = at.num * 8
+	}
+	return i
 }
 
 // emitStore emits the store of a value to the address in pointer register base, plus off bytes.

@@ -23,6 +23,10 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	case *ssa.BinOp:
 		f.compileBinOp(f.resultOf(x), x.Op, x.X, x.Y, x.Type())
 	case *ssa.Call:
+		if emit := f.frameless[x]; emit != nil {
+			emit(f)
+			break
+		}
 		f.compileCall(&x.Call, f.resultOf(x), callPlain, nil)
 	case *ssa.Defer:
 		f.compileCall(&x.Call, regs{}, callDefer, x.DeferStack)
@@ -235,6 +239,13 @@ func (f *funcCompiler) compileIndexLoad(dst regs, x *ssa.IndexAddr, k scalarKind
 }
 
 func (f *funcCompiler) compileIndexAddr(x *ssa.IndexAddr) {
+	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok {
+		a := p.Elem().Underlying().(*types.Array)
+		if k, ok := f.constIndex(x.Index, a); ok && fitsOperand(sizes.Sizeof(a)) {
+			f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: f.operand(x.X).ptr * 8, c: k * f.elemSize(a.Elem())})
+			return
+		}
+	}
 	dst, s, n := f.resultOf(x), f.operand(x.X), f.operand(x.Index)
 	i := instr{op: opIndexAddr, x: unsignedIndexFlag(x.Index), a: dst.ptr * 8, b: s.ptr * 8, c: n.num * 8, d: s.num * 8, e: f.elemSize(deref(x.Type()))}
 	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok {
@@ -246,6 +257,12 @@ func (f *funcCompiler) compileIndexAddr(x *ssa.IndexAddr) {
 		i.d = int32(l)
 	}
 	f.emit(i)
+}
+
+// constIndex returns an index if it is a constant within the bounds of an array.
+func (f *funcCompiler) constIndex(index ssa.Value, a *types.Array) (int32, bool) {
+	k, ok := f.smallConst(index)
+	return k, ok && k >= 0 && int64(k) < a.Len()
 }
 
 // unsignedIndexFlag returns operand x of the operations that index a slice, array or string: 1 if
@@ -273,6 +290,10 @@ func (f *funcCompiler) compileIndex(x *ssa.Index) {
 		return
 	}
 	a := x.X.Type().Underlying().(*types.Array)
+	if f.shapeOf(x.X).isWords() {
+		f.emit(instr{op: opRegisterLoad, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.num * 8, c: n.num * 8, d: int32(a.Len())})
+		return
+	}
 	t := f.machine.typeOf(a.Elem())
 	base := f.temporary(regs{1, 0}).ptr
 	from := v.ptr

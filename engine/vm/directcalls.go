@@ -87,6 +87,9 @@ func directCallerOf(fn any) directCaller {
 			}
 		}
 	}
+	if direct := directNumbersCaller(fn); direct != nil {
+		return direct
+	}
 	return directMethodCaller(fn)
 }
 

@@ -13,8 +13,8 @@
 //
 // A function works on registers. There are two kinds: pointer registers, which the garbage
 // collector sees, and number registers. A value needs as many registers as it has scalars. For
-// example, a string needs one pointer register and one number register. Arrays and large structs
-// are boxed: a pointer register holds the address of a copy that nobody changes.
+// example, a string needs one pointer register and one number register. Most arrays and large
+// structs are boxed: a pointer register holds the address of a copy that nobody changes.
 //
 // Functions that work on registers get the addresses pregs and nregs. These are the first pointer
 // register and the first number register of a frame, or of a value.
@@ -34,10 +34,15 @@
 //   - types.go, shape.go, localtypes.go and unexportedtypes.go: types and the shape of their values
 //   - compile.go, compileinstr.go and the files named after kinds of instructions (arithmetic.go,
 //     builtins.go, calls.go, channels.go, interfaces.go, maps.go, slices.go): the compiler
-//   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: optimisations
+//   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: the choice of
+//     instructions and registers
+//   - inline.go: copies of small functions in their callers
+//   - optimize.go with the passes combine.go, propagate.go, locals.go and hoist.go: the optimiser,
+//     which rewrites finished instructions; operands.go and origins.go describe these for it
 //   - bytecode.go and interpreter.go: the instructions and their execution
 //   - panics.go, deadlock.go and mapraces.go: panics, deadlocks and unsynchronised maps
-//   - nativecalls.go, directcalls.go and funcvalues.go: calls between the program and native code
+//   - nativecalls.go, directcalls.go, numericcalls.go and funcvalues.go: calls between the program
+//     and native code
 //   - intrinsics.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions that the VM
 //     replaces by its own
 //

@@ -31,6 +31,7 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 				f.fused[c] = true
 			}
 		case *ssa.Call:
+			f.planCall(x)
 			if c, ok := x.Call.Value.(*ssa.Builtin); ok && c.Name() == "append" {
 				_, parts := singleAppend(&x.Call)
 				for _, p := range parts {

@@ -114,9 +114,6 @@ func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Valu
 			break
 		}
 		i.op, i.b, i.c, i.d = opMulAddF, n(y), n(left.X), n(left.Y)
-		if f.fuseElementProduct(i, left) {
-			return true
-		}
 	}
 	f.emit(i)
 	return true
@@ -128,35 +125,4 @@ func (f *funcCompiler) uint16Register(n int32) uint16 {
 		f.fail("the function has too many variables for the vm engine; split it into smaller functions")
 	}
 	return uint16(n)
-}
-
-// fuseElementProduct merges the addition of a product with the loads of both factors, if they are
-// elements of slices and the last two instructions are their loads. The result is one operation of
-// two instructions. It returns false if this is not possible.
-func (f *funcCompiler) fuseElementProduct(i instr, m *ssa.BinOp) bool {
-	at := len(f.code.instrs) - 2
-	if at < f.barrier || m.X == m.Y || !f.loadedOnlyFor(m, m.X) || !f.loadedOnlyFor(m, m.Y) {
-		return false
-	}
-	first, second := &f.code.instrs[at], &f.code.instrs[at+1]
-	o, ok := elementProducts[[2]op{first.op, second.op}]
-	if !ok || first.a != i.c || second.a != i.d {
-		return false
-	}
-	first.op, first.a, second.a = o, i.a, i.b
-	return true
-}
-
-// loadedOnlyFor reports whether v is loaded from memory in the block of the product m, and only m
-// uses it.
-func (f *funcCompiler) loadedOnlyFor(m *ssa.BinOp, v ssa.Value) bool {
-	x, ok := v.(*ssa.UnOp)
-	return ok && x.Op == token.MUL && len(*x.Referrers()) == 1 && x.Block() == m.Block()
-}
-
-// elementProducts maps the operations that load two factors to the operation that also multiplies
-// and adds them.
-var elementProducts = map[[2]op]op{
-	{opIndexLoad64, opIndexLoad64}: opMulAdd11F, {opIndexLoad64, opIndex2Load64}: opMulAdd12F,
-	{opIndex2Load64, opIndexLoad64}: opMulAdd21F, {opIndex2Load64, opIndex2Load64}: opMulAdd22F,
 }

@@ -51,7 +51,7 @@ next:
 	for {
 		i := rtype.As[instr](ip)
 		switch i.op {
-		case 0:
+		case opLabel:
 			goto unknownOp
 		case opMoveP:
 			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](pregs, i.b)
@@ -249,6 +249,74 @@ next:
 				goto indexOutOfRange
 			}
 			*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))) = uint8(*rtype.At[uint64](nregs, i.a))
+		case opIndexLoadI8:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[int8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))))
+		case opIndexLoadU32:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*4)))
+		case opIndexStore32:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*4)) = uint32(*rtype.At[uint64](nregs, i.a))
+		case opIndexAdd:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8)) += *rtype.At[uint64](nregs, i.a)
+		case opIndexAddF:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.As[float64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8)) += *rtype.At[float64](nregs, i.a)
+		case opIndexField64:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*int(i.e)+int(i.x>>1)))
+		case opArrayLoad64:
+			m := *rtype.At[rtype.Pointer](pregs, i.b)
+			if m == nil {
+				goto nilPointer
+			}
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= uint64(i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(m, int(i.e)+int(x)*8))
+		case opArrayStore64:
+			m := *rtype.At[rtype.Pointer](pregs, i.b)
+			if m == nil {
+				goto nilPointer
+			}
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= uint64(i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.As[uint64](rtype.Add(m, int(i.e)+int(x)*8)) = *rtype.At[uint64](nregs, i.a)
+		case opRegisterLoad:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= uint64(i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b+int32(x)*8)
+		case opRegisterStore:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= uint64(i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.b+int32(x)*8) = *rtype.At[uint64](nregs, i.a)
 		case opIndexLoadStr:
 			x := *rtype.At[uint64](nregs, i.c)
 			if x >= *rtype.At[uint64](nregs, i.d) {
@@ -338,6 +406,20 @@ next:
 			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) / int64(i.c)
 		case opRemK:
 			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) % int64(i.c)
+		case opDivPow2:
+			v := *rtype.At[int64](nregs, i.b)
+			*rtype.At[int64](nregs, i.a) = (v + v>>63&int64(i.c)) >> uint(i.d&63) // rounds towards zero
+		case opRemPow2:
+			v := *rtype.At[int64](nregs, i.b)
+			*rtype.At[int64](nregs, i.a) = v - (v+v>>63&int64(i.c))&^int64(i.c)
+		case opMulAdd:
+			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) + *rtype.At[int64](nregs, i.c)**rtype.At[int64](nregs, i.d) + int64(i.e)
+		case opMulKAdd:
+			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) + *rtype.At[int64](nregs, i.c)*int64(i.d) + int64(i.e)
+		case opMin:
+			*rtype.At[int64](nregs, i.a) = min(*rtype.At[int64](nregs, i.b), *rtype.At[int64](nregs, i.c))
+		case opMax:
+			*rtype.At[int64](nregs, i.a) = max(*rtype.At[int64](nregs, i.b), *rtype.At[int64](nregs, i.c))
 		case opDiv:
 			t.pc = rtype.Address(ip)
 			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) / *rtype.At[int64](nregs, i.c)
@@ -389,6 +471,14 @@ next:
 			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) / *rtype.At[float64](nregs, i.c)
 		case opNegF:
 			*rtype.At[float64](nregs, i.a) = -*rtype.At[float64](nregs, i.b)
+		case opMinF:
+			*rtype.At[float64](nregs, i.a) = min(*rtype.At[float64](nregs, i.b), *rtype.At[float64](nregs, i.c))
+		case opMaxF:
+			*rtype.At[float64](nregs, i.a) = max(*rtype.At[float64](nregs, i.b), *rtype.At[float64](nregs, i.c))
+		case opSqrtF:
+			*rtype.At[float64](nregs, i.a) = math.Sqrt(*rtype.At[float64](nregs, i.b))
+		case opAbsF:
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) &^ (1 << 63)
 		case opAddF32:
 			setFloat32(nregs, i.a, float32At(nregs, i.b)+float32At(nregs, i.c))
 		case opSubF32:
@@ -792,6 +882,12 @@ next:
 			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
 			c.goFuncs[i.a](t, pregs, nregs)
 			goto afterGoCall
+		case opCallMath, opCallRandom:
+			t.pc = rtype.Address(ip)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
+			v := c.numerics[i.e](*rtype.At[rtype.Pointer](pregs, i.d), *rtype.At[uint64](nregs, i.b), *rtype.At[uint64](nregs, i.c))
+			*rtype.At[uint64](saved[2], rtype.As[instr](saved[0]).a) = v
+			goto afterGoCall
 		case opConcat:
 			t.pc = rtype.Address(ip)
 			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
@@ -900,7 +996,7 @@ unknownOp:
 // panicIndex panics like the Go runtime if the index of an instruction is out of range.
 func panicIndex(i *instr, nregs rtype.Pointer) {
 	l := uint64(i.d)
-	if i.op != opIndexAddrArray {
+	if !i.indexesArray() {
 		l = *rtype.At[uint64](nregs, i.d)
 	}
 	panic(rtype.BoundsError(*rtype.At[uint64](nregs, i.c), i.x&1 == 0, int(l), rtype.BoundsIndex))

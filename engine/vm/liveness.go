@@ -16,11 +16,18 @@ type liveness struct {
 	definedAt       map[ssa.Value]int // index of the defining instruction in its block; -1 for phis, -2 for parameters
 }
 
-// bitset is a set of candidates.
+// bitset is a set of candidates or registers.
 type bitset []uint64
 
 func (b bitset) has(i int) bool { return b[i>>6]>>(i&63)&1 != 0 }
 func (b bitset) add(i int)      { b[i>>6] |= 1 << (i & 63) }
+func (b bitset) remove(i int)   { b[i>>6] &^= 1 << (i & 63) }
+
+func (b bitset) addAll(other bitset) {
+	for w, x := range other {
+		b[w] |= x
+	}
+}
 
 // eachRead calls yield for each value whose registers the code for an instruction reads. These
 // include the operands of instructions that are emitted as a part of it.

@@ -67,6 +67,8 @@ type Machine struct {
 	prog    *ssa.Program
 	types   typeTable
 
+	compileMu sync.Mutex // the compiler reorders the ssa form of a function, and reads other functions
+
 	mu        sync.Mutex
 	funcCodes map[*ssa.Function]*funcCode
 	globals   map[*ssa.Global]rtype.Pointer

@@ -80,6 +80,9 @@ func (t *thread) operandMemory(s *shape, pregs, nregs rtype.Pointer, at regs, wh
 			return rtype.Add(nregs, int(at.num)*8)
 		}
 	}
+	if s.isWords() {
+		return rtype.Add(nregs, int(at.num)*8)
+	}
 	p := rtype.New(s.runtimeType)
 	s.store(p, rtype.Add(pregs, int(at.ptr)*8), rtype.Add(nregs, int(at.num)*8))
 	return p
@@ -267,7 +270,7 @@ type rangeIterator struct {
 func (f *funcCompiler) compileRange(x *ssa.Range) {
 	f.valueRegs[x] = f.nextFree
 	f.nextFree.ptr++
-	dst, v := f.valueRegs[x].ptr*8, f.operand(x.X)
+	dst, v := f.resultOf(x).ptr*8, f.operand(x.X)
 	if _, ok := x.X.Type().Underlying().(*types.Map); !ok {
 		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 			*rtype.At[rtype.Pointer](pregs, dst) = rtype.PointerTo(&rangeIterator{text: stringAtOffsets(pregs, nregs, v.ptr*8, v.num*8)})

@@ -217,12 +217,14 @@ func (t *thread) stackTrace() []string {
 	for i := t.top; i >= 0 && len(out) < maxTraceCalls; i-- {
 		f := &t.frames[i]
 		pc := t.instrIndex(i)
-		if pc < 0 || pc >= len(f.code.positions) {
+		if pc < 0 || pc >= len(f.code.origins) {
 			continue
 		}
-		out = append(out, fmt.Sprintf("%s at %s", f.code.name, t.machine.position(f.code.positions[pc])))
+		for _, l := range appendCalls(nil, codeLocation{f.code, pc}) {
+			out = append(out, fmt.Sprintf("%s at %s", l.code.name, t.machine.position(l.code.origins[l.instr].pos)))
+		}
 	}
-	return out
+	return out[:min(len(out), maxTraceCalls)]
 }
 
 // instrIndex returns the index of the current instruction of frame i.

@@ -140,7 +140,7 @@ func (s occupancy) overlaps(o occupancy) bool {
 func (f *funcCompiler) placeCallValues(b *ssa.BasicBlock) {
 	var calls []int
 	for i, in := range b.Instrs {
-		if usesCalleeRegisters(in) {
+		if f.usesCalleeRegisters(in) {
 			calls = append(calls, i)
 		}
 	}
@@ -222,11 +222,11 @@ func (f *funcCompiler) canComputeAnywhere(v ssa.Value) bool {
 }
 
 // usesCalleeRegisters reports whether an instruction overwrites the registers of calls.
-func usesCalleeRegisters(in ssa.Instruction) bool {
+func (f *funcCompiler) usesCalleeRegisters(in ssa.Instruction) bool {
 	switch x := in.(type) {
 	case *ssa.Call:
 		_, builtin := x.Call.Value.(*ssa.Builtin)
-		return !builtin
+		return !builtin && f.frameless[x] == nil
 	case *ssa.Defer, *ssa.Go, *ssa.RunDefers:
 		return true
 	}

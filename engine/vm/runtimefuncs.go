@@ -81,13 +81,18 @@ var panicCode = &funcCode{name: "runtime.gopanic"}
 // callStack returns the calls of a thread, innermost first. If a panic runs a deferred function,
 // the calls that the panic has interrupted come after that function.
 func (t *thread) callStack() []codeLocation {
-	var out []codeLocation
+	var out, calls []codeLocation
 	for i := t.top; i >= 0; i-- {
 		f := &t.frames[i]
+		calls = appendCalls(calls[:0], codeLocation{f.code, max(t.instrIndex(i), 0)})
+		for _, l := range calls {
+			if !l.code.isWrapper {
+				out = append(out, l)
+			}
+		}
 		if f.code.isWrapper {
 			continue
 		}
-		out = append(out, codeLocation{f.code, max(t.instrIndex(i), 0)})
 		if f.flags&flagUnwinding != 0 && f.deferPanic != nil {
 			out = append(out, codeLocation{code: panicCode})
 			return append(out, f.deferPanic.callStack...)
@@ -100,14 +105,14 @@ func (t *thread) fileLine(c codeLocation) (file string, line int) {
 	if c.code == panicCode {
 		return "runtime/panic.go", 1
 	}
-	if c.instr >= len(c.code.positions) || t.machine.options.Fset == nil {
+	if c.instr >= len(c.code.origins) || t.machine.options.Fset == nil {
 		return "", 0
 	}
 	var p token.Position
 	if c.instr == entryInstr {
 		p = t.machine.options.Fset.Position(c.code.fn.Pos())
 	} else {
-		p = t.machine.options.Fset.Position(c.code.positions[c.instr])
+		p = t.machine.options.Fset.Position(c.code.origins[c.instr].pos)
 	}
 	if p.Filename == "" {
 		p.Filename = "??" // the source contains a line directive without a file name

@@ -1,6 +1,8 @@
 package vm
 
 import (
+	"slices"
+
 	"farm/engine/vm/rtype"
 )
 
@@ -52,9 +54,12 @@ type regs struct{ ptr, num int32 }
 func (l regs) plus(m regs) regs { return regs{l.ptr + m.ptr, l.num + m.num} }
 
 // maxValueRegisters is the greatest number of registers that one value can occupy. Larger values
-// and arrays are boxed: a pointer register holds the address of a copy in memory that nobody
-// changes.
+// are boxed: a pointer register holds the address of a copy in memory that nobody changes.
 const maxValueRegisters = 8
+
+// maxRegisterArray is the greatest length of an array that is not boxed. Its elements must be
+// numbers with 64 bits.
+const maxRegisterArray = 4
 
 // shape describes how registers hold the values of a type.
 type shape struct {
@@ -73,6 +78,12 @@ func (s *shape) appendField(x *shape, off int32) regs {
 	}
 	s.size = s.size.plus(x.size)
 	return at
+}
+
+// isWords reports whether a value consists of numbers with 64 bits. Its registers then look like
+// its memory.
+func (s *shape) isWords() bool {
+	return len(s.scalars) > 0 && !slices.ContainsFunc(s.scalars, func(x scalar) bool { return x.kind != scalar64 })
 }
 
 func scalarShape(k scalarKind) *shape {

@@ -158,12 +158,8 @@ func (f *funcCompiler) compileSliceToArray(dst regs, x ssa.Value, to *vmType, n 
 	v := f.operand(x)
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 		checkArrayLength(*rtype.At[uint64](nregs, v.num*8), n)
-		if !to.boxed {
-			return
-		}
-		box := rtype.New(to.runtimeType)
-		rtype.Move(to.runtimeType, box, *rtype.At[rtype.Pointer](pregs, v.ptr*8))
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = box
+		data := *rtype.At[rtype.Pointer](pregs, v.ptr*8)
+		to.load(rtype.Add(pregs, int(dst.ptr)*8), rtype.Add(nregs, int(dst.num)*8), data)
 	})
 }
 
@@ -229,7 +225,11 @@ func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer
 	}
 	p, room := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
 	at := rtype.Add(p, int(n)*int(scalarSize[elem.scalars[0].kind]))
-	elem.store(at, rtype.Add(pregs, int(i.d)), rtype.Add(nregs, int(i.d)))
+	if i.op == opAppendPtr { // in the registers of the other kind, operand d may be beyond the end
+		elem.store(at, rtype.Add(pregs, int(i.d)), nregs)
+	} else {
+		elem.store(at, pregs, rtype.Add(nregs, int(i.d)))
+	}
 	*rtype.At[rtype.Pointer](pregs, i.a) = p
 	*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{n + 1, uint64(room)}
 }

@@ -137,6 +137,14 @@ func (tt *typeTable) registerShape(t types.Type) *shape {
 		if sizes.Sizeof(t) == 0 {
 			return &shape{}
 		}
+		elem, ok := u.Elem().Underlying().(*types.Basic)
+		if ok && isRealNumber(elem) && basicScalar(elem) == scalar64 && u.Len() <= maxRegisterArray {
+			s := &shape{}
+			for i := range int32(u.Len()) {
+				s.appendField(scalarShape(scalar64), i*8)
+			}
+			return s
+		}
 	case *types.Tuple:
 		return &shape{}
 	}
