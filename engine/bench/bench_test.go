@@ -46,6 +46,9 @@ var allPrograms = []program{
 	{"Sort", programs.Sort, 100_000, 500},
 	{"Methods", programs.Methods, 1_000_000, 1000},
 	{"Channel", programs.Channel, 200_000, 100},
+	{"Particles", programs.Particles, 500, 10},
+	{"Random", programs.Random, 300_000, 100},
+	{"Heat", programs.Heat, 200, 8},
 }
 
 // runner runs programs and measures their CPU time.

@@ -4,6 +4,9 @@
 package programs
 
 import (
+	"math"
+	"math/bits"
+	"math/rand"
 	"sort"
 	"strings"
 )
@@ -181,4 +184,78 @@ func Channel(n int) int {
 	}
 	close(numbers)
 	return <-sum
+}
+
+type vector struct{ x, y float64 }
+
+func (a vector) minus(b vector) vector { return vector{a.x - b.x, a.y - b.y} }
+
+func (a vector) length() float64 { return math.Sqrt(a.x*a.x + a.y*a.y) }
+
+func (a *vector) addScaled(b vector, f float64) {
+	a.x += b.x * f
+	a.y += b.y * f
+}
+
+type particle struct {
+	at   vector
+	mass float64
+}
+
+// Particles adds the forces between n particles, with small structs and their methods.
+func Particles(n int) int {
+	all := make([]particle, n)
+	for i := range all {
+		all[i] = particle{vector{float64(i % 17), float64(i % 29)}, float64(1 + i%3)}
+	}
+	total := 0.0
+	for _, p := range all {
+		force := vector{}
+		for _, q := range all {
+			d := q.at.minus(p.at)
+			r := d.length() + 1
+			force.addScaled(d, q.mass/(r*r*r))
+		}
+		total += force.length()
+	}
+	return int(total * 1000)
+}
+
+// Random calls small functions of the standard library. Python has another generator, so Random
+// counts properties that all random numbers have.
+func Random(n int) int {
+	r := rand.New(rand.NewSource(1))
+	count := 0
+	for i := 0; i < n; i++ {
+		k := uint(r.Intn(256))
+		if math.Exp(r.Float64()) < 3 {
+			count += bits.OnesCount(k) + bits.OnesCount(255-k)
+		}
+	}
+	return count
+}
+
+var plate, nextPlate [][]float64
+
+// Heat spreads heat over n by n points, which are in variables of the namespace.
+func Heat(n int) int {
+	plate = make([][]float64, n)
+	nextPlate = make([][]float64, n)
+	for i := range plate {
+		plate[i] = make([]float64, n)
+		nextPlate[i] = make([]float64, n)
+	}
+	plate[n/2][n/2] = 1e9
+	for step := 0; step < 50; step++ {
+		for i := 1; i < n-1; i++ {
+			for j := 1; j < n-1; j++ {
+				nextPlate[i][j] = (plate[i-1][j] + plate[i+1][j] + plate[i][j-1] + plate[i][j+1]) / 4
+			}
+		}
+		plate, nextPlate = nextPlate, plate
+	}
+	centre := plate[n/2][n/2]
+	plate = nil // the benchmark should not measure how a namespace stores the plates
+	nextPlate = nil
+	return int(centre)
 }

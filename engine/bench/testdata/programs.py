@@ -5,7 +5,9 @@ contains the result and the CPU time in seconds.
 """
 
 import functools
+import math
 import queue
+import random
 import sys
 import threading
 import time
@@ -163,6 +165,58 @@ def Channel(n):
     numbers.put(None)
     t.join()
     return result.get()
+
+
+class Vector:
+    __slots__ = ("x", "y")
+
+    def __init__(self, x, y):
+        self.x, self.y = x, y
+
+    def minus(self, b):
+        return Vector(self.x - b.x, self.y - b.y)
+
+    def length(self):
+        return math.sqrt(self.x * self.x + self.y * self.y)
+
+    def add_scaled(self, b, f):
+        self.x += b.x * f
+        self.y += b.y * f
+
+
+def Particles(n):
+    particles = [(Vector(float(i % 17), float(i % 29)), 1.0 + i % 3) for i in range(n)]
+    total = 0.0
+    for p, _ in particles:
+        force = Vector(0.0, 0.0)
+        for q, mass in particles:
+            d = q.minus(p)
+            r = d.length() + 1
+            force.add_scaled(d, mass / (r * r * r))
+        total += force.length()
+    return int(total * 1000)
+
+
+def Random(n):
+    r = random.Random(1)
+    count = 0
+    for _ in range(n):
+        k = r.randrange(256)
+        if math.exp(r.random()) < 3:
+            count += k.bit_count() + (255 - k).bit_count()
+    return count
+
+
+def Heat(n):
+    plate = [[0.0] * n for _ in range(n)]
+    next_plate = [[0.0] * n for _ in range(n)]
+    plate[n // 2][n // 2] = 1e9
+    for _ in range(50):
+        for i in range(1, n - 1):
+            for j in range(1, n - 1):
+                next_plate[i][j] = (plate[i - 1][j] + plate[i + 1][j] + plate[i][j - 1] + plate[i][j + 1]) / 4
+        plate, next_plate = next_plate, plate
+    return int(plate[n // 2][n // 2])
 
 
 for line in sys.stdin:
