@@ -45,7 +45,7 @@ func hasOneEntry(loop []*node, jumps map[*node]int) bool {
 // "for len(queue) == 0 {}" is a data race, but its author expects that it ends.
 func isCounted(loop []*node) bool {
 	first := loop[slices.IndexFunc(loop, func(n *node) bool { return n.target != nil })]
-	return testsCounter(loop, loop[len(loop)-1]) || !slices.Contains(loop, first.target) && testsCounter(loop, first)
+	return testsCounter(loop, loop[len(loop)-1]) || (!slices.Contains(loop, first.target) && testsCounter(loop, first))
 }
 
 func testsCounter(loop []*node, jump *node) bool {
@@ -83,7 +83,7 @@ func (o *optimizer) hoistFrom(loop []*node) {
 	inside := []*node{head}
 	isFirst := true // only harmless instructions precede this one
 	for _, n := range loop[1:] {
-		canMove := n.isHarmless() || isFirst && n.onlyComputes()
+		canMove := n.isHarmless() || (isFirst && n.onlyComputes())
 		if !canMove || !isInvariant(n) {
 			inside = append(inside, n)
 			isFirst = isFirst && n.isHarmless()

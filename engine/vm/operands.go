@@ -213,7 +213,7 @@ func (i *instr) isOpaque() bool { return opInfos[i.op].operands == "" }
 
 // indexesArray reports whether an instruction checks its index against a constant length.
 func (i *instr) indexesArray() bool {
-	return i.op == opIndexAddrArray || i.op >= opArrayLoad64 && i.op <= opRegisterStore
+	return i.op == opIndexAddrArray || (i.op >= opArrayLoad64 && i.op <= opRegisterStore)
 }
 
 // continues reports whether the next instruction can run directly after this one.

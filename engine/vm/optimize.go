@@ -80,7 +80,7 @@ func (n *node) onlyComputes() bool {
 
 // isHarmless reports whether a node only writes its result, wherever it runs.
 func (n *node) isHarmless() bool {
-	return n.class() == classPure || n.class() == classLoads && n.variable != nil
+	return n.class() == classPure || (n.class() == classLoads && n.variable != nil)
 }
 
 // mayChange reports whether n may change memory that another node loads.
@@ -94,7 +94,7 @@ func (n *node) mayChange(load *node) bool {
 	case c == classStoresNumber && load.writes[0].isPtr():
 		return false
 	case load.variable != nil:
-		return n.variable == load.variable || n.variable == nil && !n.storesPart
+		return n.variable == load.variable || (n.variable == nil && !n.storesPart)
 	}
 	return true
 }
@@ -248,7 +248,7 @@ func (o *optimizer) analyze() {
 		again = false
 		for _, n := range slices.Backward(o.nodes) {
 			o.addSuccessors(live, n)
-			again = again || n.isLoopHead && !slices.Equal(live, n.live)
+			again = again || (n.isLoopHead && !slices.Equal(live, n.live))
 			copy(n.live, live)
 			o.stepBack(live, n)
 		}

@@ -32,7 +32,7 @@ func (o *optimizer) propagate() {
 			known = arriving[n]
 		}
 		o.replace(n, known.withSources(n.instr))
-		if n.op >= opLoadI8 && n.op <= opLoadIface || n.op == opFieldAddr {
+		if (n.op >= opLoadI8 && n.op <= opLoadIface) || n.op == opFieldAddr {
 			n.checked = known.provesNotNil(n.reads[0])
 		}
 		for _, step := range o.reuse(known, n) {
@@ -86,7 +86,7 @@ func (known available) withSources(i instr) instr {
 		}
 		// A jump such as opAddKIfLt reads its limit after it has written its sum.
 		isLimit := k == operandD && operands[operandB] == 'N'
-		if !isLimit || w.a != i.b && w.b != i.b {
+		if !isLimit || (w.a != i.b && w.b != i.b) {
 			i.setReg(k, w.reads[0])
 		}
 	}
@@ -105,7 +105,7 @@ func fitsOperand(n int64) bool { return n == int64(int32(n)) }
 func (known available) provesNotNil(r reg) bool {
 	return slices.ContainsFunc(known, func(n *node) bool {
 		givesAddress := n.op == opIndexAddr || n.op == opIndexAddrArray || n.op == opConstPtr
-		return n.dereferences(r) || givesAddress && n.writes[0] == r
+		return n.dereferences(r) || (givesAddress && n.writes[0] == r)
 	})
 }
 

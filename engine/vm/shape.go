@@ -1,8 +1,6 @@
 package vm
 
 import (
-	"slices"
-
 	"farm/engine/vm/rtype"
 )
 
@@ -80,10 +78,15 @@ func (s *shape) appendField(x *shape, off int32) regs {
 	return at
 }
 
-// isWords reports whether a value consists of numbers with 64 bits. Its registers then look like
-// its memory.
+// isWords reports whether a value consists of numbers with 64 bits, without padding between them.
+// Its registers then look like its memory. An inner struct that ends with an empty field has padding.
 func (s *shape) isWords() bool {
-	return len(s.scalars) > 0 && !slices.ContainsFunc(s.scalars, func(x scalar) bool { return x.kind != scalar64 })
+	for _, x := range s.scalars {
+		if x.kind != scalar64 || x.offset != x.regs.num*8 {
+			return false
+		}
+	}
+	return len(s.scalars) > 0
 }
 
 func scalarShape(k scalarKind) *shape {
