@@ -2182,6 +2182,8 @@ type Work struct {
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
 	Divisible    bool        `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
 	DividedAfter uint32      `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
+	Automatic    bool        `protobuf:"varint,323,opt,name=automatic,proto3" json:"automatic,omitempty"`                           // with divisible: the user has not chosen the size of the batch, so the batch may yield
+	Yielded      bool        `protobuf:"varint,324,opt,name=yielded,proto3" json:"yielded,omitempty"`                               // the task has a part of the inputs of a batch that has yielded; see Assign.may_yield
 	FoldPart     *InputRange `protobuf:"bytes,322,opt,name=fold_part,json=foldPart,proto3" json:"fold_part,omitempty"`              // for a part of a divided fold task: the results that it folds; needs level:4
 	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
 	// there, and changes nothing. 0: the present. From feature level 3.
@@ -2338,6 +2340,20 @@ func (x *Work) GetDividedAfter() uint32 {
 		return x.DividedAfter
 	}
 	return 0
+}
+
+func (x *Work) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
+func (x *Work) GetYielded() bool {
+	if x != nil {
+		return x.Yielded
+	}
+	return false
 }
 
 func (x *Work) GetFoldPart() *InputRange {
@@ -13903,6 +13919,7 @@ type Use struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Millicpus     uint32                 `protobuf:"varint,1,opt,name=millicpus,proto3" json:"millicpus,omitempty"` // 1000 is one busy processor
 	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`       // bytes
+	Shortages     []*SlotShortage        `protobuf:"bytes,3,rep,name=shortages,proto3" json:"shortages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13951,6 +13968,74 @@ func (x *Use) GetMemory() int64 {
 	return 0
 }
 
+func (x *Use) GetShortages() []*SlotShortage {
+	if x != nil {
+		return x.Shortages
+	}
+	return nil
+}
+
+// SlotShortage reports that calls wait on a worker although their deployment has free slots there.
+type SlotShortage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deployment    string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`                 // its pattern
+	Method        string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`                         // the method that needs the most memory; empty if the worker lacks open files instead
+	CallBytes     int64                  `protobuf:"varint,3,opt,name=call_bytes,json=callBytes,proto3" json:"call_bytes,omitempty"` // memory that the worker expects for a call of that method
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotShortage) Reset() {
+	*x = SlotShortage{}
+	mi := &file_farm_proto_msgTypes[141]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotShortage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotShortage) ProtoMessage() {}
+
+func (x *SlotShortage) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[141]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
+func (*SlotShortage) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{141}
+}
+
+func (x *SlotShortage) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *SlotShortage) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *SlotShortage) GetCallBytes() int64 {
+	if x != nil {
+		return x.CallBytes
+	}
+	return 0
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -13960,7 +14045,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13972,7 +14057,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13985,7 +14070,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14025,7 +14110,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14037,7 +14122,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14050,7 +14135,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14177,7 +14262,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14189,7 +14274,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14202,7 +14287,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14237,7 +14322,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14334,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14347,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14287,7 +14372,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14299,7 +14384,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14312,7 +14397,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 type Location struct {
@@ -14328,7 +14413,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14340,7 +14425,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14353,7 +14438,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Location) GetCluster() string {
@@ -14401,7 +14486,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14413,7 +14498,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14426,7 +14511,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14450,7 +14535,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14462,7 +14547,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14475,7 +14560,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14500,20 +14585,21 @@ func (x *AttemptRef) GetVersion() uint64 {
 }
 
 type Complete struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Epoch   uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Base    uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"` // version of the namespace from which the attempt started
-	Ending  Ending                 `protobuf:"varint,5,opt,name=ending,proto3,enum=farm.v1.Ending" json:"ending,omitempty"`
-	Cause   string                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
-	Put     []*Item                `protobuf:"bytes,7,rep,name=put,proto3" json:"put,omitempty"`       // changed items, sorted by key
-	Delete  []string               `protobuf:"bytes,8,rep,name=delete,proto3" json:"delete,omitempty"` // keys of deleted items, sorted
-	Outcome *Outcome               `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Took    int64                  `protobuf:"varint,10,opt,name=took,proto3" json:"took,omitempty"`
-	Done    uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"`     // for a job's task: number of inputs with a result
-	Wait    int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"`     // with SNOOZED: delay until the next attempt
-	Until   int64                  `protobuf:"varint,1670,opt,name=until,proto3" json:"until,omitempty"` // with BLOCKED, for a handler: calendar time at which the wait ends without a change; 0: never
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Task      string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt   uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Base      uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"` // version of the namespace from which the attempt started
+	Ending    Ending                 `protobuf:"varint,5,opt,name=ending,proto3,enum=farm.v1.Ending" json:"ending,omitempty"`
+	Cause     string                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
+	Put       []*Item                `protobuf:"bytes,7,rep,name=put,proto3" json:"put,omitempty"`       // changed items, sorted by key
+	Delete    []string               `protobuf:"bytes,8,rep,name=delete,proto3" json:"delete,omitempty"` // keys of deleted items, sorted
+	Outcome   *Outcome               `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Took      int64                  `protobuf:"varint,10,opt,name=took,proto3" json:"took,omitempty"`
+	Done      uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"`            // for a job's task: number of inputs with a result
+	Unstarted uint32                 `protobuf:"varint,320,opt,name=unstarted,proto3" json:"unstarted,omitempty"` // number of inputs at the end of the batch that have not run; see Assign.may_yield
+	Wait      int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"`            // with SNOOZED: delay until the next attempt
+	Until     int64                  `protobuf:"varint,1670,opt,name=until,proto3" json:"until,omitempty"`        // with BLOCKED, for a handler: calendar time at which the wait ends without a change; 0: never
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
@@ -14537,7 +14623,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14549,7 +14635,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14562,7 +14648,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Complete) GetTask() string {
@@ -14638,6 +14724,13 @@ func (x *Complete) GetTook() int64 {
 func (x *Complete) GetDone() uint64 {
 	if x != nil {
 		return x.Done
+	}
+	return 0
+}
+
+func (x *Complete) GetUnstarted() uint32 {
+	if x != nil {
+		return x.Unstarted
 	}
 	return 0
 }
@@ -14748,7 +14841,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14760,7 +14853,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14773,7 +14866,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -14830,7 +14923,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14842,7 +14935,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14855,7 +14948,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Item) GetKey() string {
@@ -14897,7 +14990,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14909,7 +15002,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14922,7 +15015,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -14956,7 +15049,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14968,7 +15061,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14981,7 +15074,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15030,7 +15123,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15042,7 +15135,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15055,7 +15148,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Executable) GetArch() string {
@@ -15083,7 +15176,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15095,7 +15188,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15108,7 +15201,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15143,7 +15236,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15155,7 +15248,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15168,7 +15261,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15204,7 +15297,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15216,7 +15309,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15229,7 +15322,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15270,7 +15363,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15282,7 +15375,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15295,7 +15388,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15323,7 +15416,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15335,7 +15428,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15348,7 +15441,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15384,7 +15477,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15396,7 +15489,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15409,7 +15502,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15450,7 +15543,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15462,7 +15555,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15475,7 +15568,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15506,7 +15599,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15518,7 +15611,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15531,7 +15624,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -15709,7 +15802,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15721,7 +15814,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15734,7 +15827,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -15766,47 +15859,49 @@ func (x *Welcome) GetDrained() bool {
 }
 
 type Assign struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                          // instead of results, encoded and result_type: as in Complete
-	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
-	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
-	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
-	MayTie             bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
-	IsRequest          bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
-	RepliesTo          *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
-	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
-	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
-	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
-	SubtaskBase        string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
-	RunAt              int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
-	Holds              []string               `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                                        // for handlers: namespaces that no other task can change before the attempt has ended
-	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
-	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
-	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
-	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
-	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
-	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
-	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
-	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
-	MayAttachArguments bool                   `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
-	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt       uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work          []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job           string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec          *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold          bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results       [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load          *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared        *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order         uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded       [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	ResultType    string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`        // instead of results, encoded and result_type: as in Complete
+	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                         // if this attempt fails, the task has failed for good
+	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                         // time from the assignment to the task's deadline; 0: no deadline
+	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                       // results of the tasks that a cell depends on
+	MayTie        bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                      // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
+	IsRequest     bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`             // for methods: the task has a reply, so a returned error is an answer
+	RepliesTo     *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`              // for a reply; the field after has the result of its request
+	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                       // W3C traceparent of the attempt's span; empty without tracing
+	Now           int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                         // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
+	MayWait       bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                  // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
+	SubtaskBase   string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`       // replaces the task's ID in the derived IDs of its subtasks; usually empty
+	RunAt         int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                        // calendar time at which a user has run the task's schedule; 0 for other tasks
+	Holds         []string               `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                      // for handlers: namespaces that no other task can change before the attempt has ended
+	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
+	MayCheckpoint bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
+	// An automatic batch may stop between two inputs if it is slow, and report Complete.unstarted. From feature level 9.
+	MayYield           bool         `protobuf:"varint,320,opt,name=may_yield,json=mayYield,proto3" json:"may_yield,omitempty"`
+	HasCheckpoint      bool         `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
+	Resources          *Resources   `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
+	Duration           int64        `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
+	Attached           *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
+	By                 string       `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
+	Grants             []string     `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool         `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool         `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	MayAttachArguments bool         `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
+	MayKeepLargeFiles  bool         `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
 	// The farm has feature level 7 and no worker of an earlier release, so a stored variable can number its objects unlike a
 	// complete encoding.
 	MayRenumber bool   `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`
@@ -15825,7 +15920,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15837,7 +15932,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15850,7 +15945,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Assign) GetTask() string {
@@ -16063,6 +16158,13 @@ func (x *Assign) GetMayCheckpoint() bool {
 	return false
 }
 
+func (x *Assign) GetMayYield() bool {
+	if x != nil {
+		return x.MayYield
+	}
+	return false
+}
+
 func (x *Assign) GetHasCheckpoint() bool {
 	if x != nil {
 		return x.HasCheckpoint
@@ -16211,7 +16313,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16223,7 +16325,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16236,7 +16338,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16293,7 +16395,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16305,7 +16407,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16318,7 +16420,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16353,7 +16455,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16365,7 +16467,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16378,7 +16480,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16407,7 +16509,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16521,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16534,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16463,7 +16565,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16475,7 +16577,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16488,7 +16590,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16528,7 +16630,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16540,7 +16642,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16553,7 +16655,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16602,7 +16704,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16614,7 +16716,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16627,7 +16729,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16656,7 +16758,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16668,7 +16770,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16681,7 +16783,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16717,7 +16819,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16729,7 +16831,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16742,7 +16844,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -16779,7 +16881,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16791,7 +16893,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16804,7 +16906,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -16851,7 +16953,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16863,7 +16965,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16876,7 +16978,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Commit) GetId() string {
@@ -16919,7 +17021,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16931,7 +17033,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17046,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -16995,7 +17097,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17007,7 +17109,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17020,7 +17122,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17062,7 +17164,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17074,7 +17176,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17087,7 +17189,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17115,7 +17217,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17127,7 +17229,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17140,7 +17242,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17173,7 +17275,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17185,7 +17287,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17198,7 +17300,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17257,7 +17359,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17269,7 +17371,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17282,7 +17384,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17336,7 +17438,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17348,7 +17450,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17361,7 +17463,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 type RemoveRequest struct {
@@ -17373,7 +17475,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17385,7 +17487,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17398,7 +17500,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17419,7 +17521,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17431,7 +17533,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17444,7 +17546,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17476,7 +17578,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17488,7 +17590,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17501,7 +17603,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 type TrustReply struct {
@@ -17513,7 +17615,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17525,7 +17627,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17538,7 +17640,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17562,7 +17664,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17574,7 +17676,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17587,7 +17689,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Security) GetMode() string {
@@ -17640,7 +17742,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17652,7 +17754,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17665,7 +17767,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Token) GetId() string {
@@ -17771,7 +17873,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17783,7 +17885,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17796,7 +17898,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -17830,7 +17932,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17842,7 +17944,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17855,7 +17957,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -17874,7 +17976,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +17988,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18001,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -17918,7 +18020,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17930,7 +18032,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17943,7 +18045,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -17965,7 +18067,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17977,7 +18079,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17990,7 +18092,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18017,7 +18119,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18029,7 +18131,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18042,7 +18144,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18062,7 +18164,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18074,7 +18176,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18087,7 +18189,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18106,7 +18208,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18118,7 +18220,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18131,7 +18233,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18155,7 +18257,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18167,7 +18269,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18180,7 +18282,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18235,7 +18337,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18247,7 +18349,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18260,7 +18362,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18279,7 +18381,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18291,7 +18393,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18304,7 +18406,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18317,7 +18419,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18329,7 +18431,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18342,7 +18444,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18364,7 +18466,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18376,7 +18478,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18389,7 +18491,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18422,7 +18524,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18434,7 +18536,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18447,7 +18549,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18460,7 +18562,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18472,7 +18574,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18485,7 +18587,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -18636,7 +18738,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xd2\a\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -18653,7 +18755,9 @@ const file_farm_proto_rawDesc = "" +
 	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
 	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x1d\n" +
 	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
-	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x121\n" +
+	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x12\x1d\n" +
+	"\tautomatic\x18\xc3\x02 \x01(\bR\tautomatic\x12\x19\n" +
+	"\ayielded\x18\xc4\x02 \x01(\bR\ayielded\x121\n" +
 	"\tfold_part\x18\xc2\x02 \x01(\v2\x13.farm.v1.InputRangeR\bfoldPart\x12\x18\n" +
 	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x12\x13\n" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
@@ -19753,10 +19857,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12'\n" +
 	"\x05files\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x18\n" +
-	"\amissing\x18\x06 \x01(\bR\amissing\";\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\"p\n" +
 	"\x03Use\x12\x1c\n" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
-	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
+	"\x06memory\x18\x02 \x01(\x03R\x06memory\x123\n" +
+	"\tshortages\x18\x03 \x03(\v2\x15.farm.v1.SlotShortageR\tshortages\"e\n" +
+	"\fSlotShortage\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x1d\n" +
+	"\n" +
+	"call_bytes\x18\x03 \x01(\x03R\tcallBytes\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
 	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xdf\x03\n" +
 	"\x05Hello\x12\x16\n" +
@@ -19801,7 +19913,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x93\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xb2\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -19814,7 +19926,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aoutcome\x18\t \x01(\v2\x10.farm.v1.OutcomeR\aoutcome\x12\x12\n" +
 	"\x04took\x18\n" +
 	" \x01(\x03R\x04took\x12\x12\n" +
-	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
+	"\x04done\x182 \x01(\x04R\x04done\x12\x1d\n" +
+	"\tunstarted\x18\xc0\x02 \x01(\rR\tunstarted\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12\x15\n" +
 	"\x05until\x18\x86\r \x01(\x03R\x05until\x12)\n" +
 	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12-\n" +
@@ -19902,7 +20015,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x89\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xa7\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -19937,7 +20050,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06run_at\x18\x89\r \x01(\x03R\x05runAt\x12\x15\n" +
 	"\x05holds\x18\x8a\r \x03(\tR\x05holds\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
-	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
+	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12\x1c\n" +
+	"\tmay_yield\x18\xc0\x02 \x01(\bR\bmayYield\x12&\n" +
 	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +
 	"\tresources\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\tresources\x12\x1b\n" +
 	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
@@ -20205,7 +20319,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 213)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 214)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -20352,78 +20466,79 @@ var file_farm_proto_goTypes = []any{
 	(*CheckpointRequest)(nil), // 142: farm.v1.CheckpointRequest
 	(*CheckpointReply)(nil),   // 143: farm.v1.CheckpointReply
 	(*Use)(nil),               // 144: farm.v1.Use
-	(*Slots)(nil),             // 145: farm.v1.Slots
-	(*Hello)(nil),             // 146: farm.v1.Hello
-	(*Resources)(nil),         // 147: farm.v1.Resources
-	(*Usage)(nil),             // 148: farm.v1.Usage
-	(*LocateRequest)(nil),     // 149: farm.v1.LocateRequest
-	(*Location)(nil),          // 150: farm.v1.Location
-	(*Piece)(nil),             // 151: farm.v1.Piece
-	(*AttemptRef)(nil),        // 152: farm.v1.AttemptRef
-	(*Complete)(nil),          // 153: farm.v1.Complete
-	(*Condition)(nil),         // 154: farm.v1.Condition
-	(*Item)(nil),              // 155: farm.v1.Item
-	(*Manifest)(nil),          // 156: farm.v1.Manifest
-	(*Attachments)(nil),       // 157: farm.v1.Attachments
-	(*Executable)(nil),        // 158: farm.v1.Executable
-	(*OfferParts)(nil),        // 159: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 160: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 161: farm.v1.PutParts
-	(*PartsKept)(nil),         // 162: farm.v1.PartsKept
-	(*GetParts)(nil),          // 163: farm.v1.GetParts
-	(*PartsFound)(nil),        // 164: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 165: farm.v1.ToWorker
-	(*Instruction)(nil),       // 166: farm.v1.Instruction
-	(*Welcome)(nil),           // 167: farm.v1.Welcome
-	(*Assign)(nil),            // 168: farm.v1.Assign
-	(*Dependency)(nil),        // 169: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 170: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 171: farm.v1.TimerChange
-	(*Misfit)(nil),            // 172: farm.v1.Misfit
-	(*Load)(nil),              // 173: farm.v1.Load
-	(*Shared)(nil),            // 174: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 175: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 176: farm.v1.Stamp
-	(*Access)(nil),            // 177: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 178: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 179: farm.v1.Commit
-	(*ReadVariables)(nil),     // 180: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 181: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 182: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 183: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 184: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 185: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 186: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 187: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 188: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 189: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 190: farm.v1.TrustReply
-	(*Security)(nil),          // 191: farm.v1.Security
-	(*Token)(nil),             // 192: farm.v1.Token
-	(*CreateToken)(nil),       // 193: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 194: farm.v1.ListTokens
-	(*TokenList)(nil),         // 195: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 196: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 197: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 198: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 199: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 200: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 201: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 202: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 203: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 204: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 205: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 206: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 207: farm.v1.BackupData
-	nil,                       // 208: farm.v1.Work.ArgsEntry
-	nil,                       // 209: farm.v1.Work.FilesEntry
-	nil,                       // 210: farm.v1.Submit.ResourcesEntry
-	nil,                       // 211: farm.v1.JobSpec.FilesEntry
-	nil,                       // 212: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 213: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 214: farm.v1.Overview.TasksEntry
-	nil,                       // 215: farm.v1.TaskWork.FilesEntry
-	nil,                       // 216: farm.v1.Resources.CountedEntry
+	(*SlotShortage)(nil),      // 145: farm.v1.SlotShortage
+	(*Slots)(nil),             // 146: farm.v1.Slots
+	(*Hello)(nil),             // 147: farm.v1.Hello
+	(*Resources)(nil),         // 148: farm.v1.Resources
+	(*Usage)(nil),             // 149: farm.v1.Usage
+	(*LocateRequest)(nil),     // 150: farm.v1.LocateRequest
+	(*Location)(nil),          // 151: farm.v1.Location
+	(*Piece)(nil),             // 152: farm.v1.Piece
+	(*AttemptRef)(nil),        // 153: farm.v1.AttemptRef
+	(*Complete)(nil),          // 154: farm.v1.Complete
+	(*Condition)(nil),         // 155: farm.v1.Condition
+	(*Item)(nil),              // 156: farm.v1.Item
+	(*Manifest)(nil),          // 157: farm.v1.Manifest
+	(*Attachments)(nil),       // 158: farm.v1.Attachments
+	(*Executable)(nil),        // 159: farm.v1.Executable
+	(*OfferParts)(nil),        // 160: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 161: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 162: farm.v1.PutParts
+	(*PartsKept)(nil),         // 163: farm.v1.PartsKept
+	(*GetParts)(nil),          // 164: farm.v1.GetParts
+	(*PartsFound)(nil),        // 165: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 166: farm.v1.ToWorker
+	(*Instruction)(nil),       // 167: farm.v1.Instruction
+	(*Welcome)(nil),           // 168: farm.v1.Welcome
+	(*Assign)(nil),            // 169: farm.v1.Assign
+	(*Dependency)(nil),        // 170: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 171: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 172: farm.v1.TimerChange
+	(*Misfit)(nil),            // 173: farm.v1.Misfit
+	(*Load)(nil),              // 174: farm.v1.Load
+	(*Shared)(nil),            // 175: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 176: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 177: farm.v1.Stamp
+	(*Access)(nil),            // 178: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 179: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 180: farm.v1.Commit
+	(*ReadVariables)(nil),     // 181: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 182: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 183: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 184: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 185: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 186: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 187: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 188: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 189: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 190: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 191: farm.v1.TrustReply
+	(*Security)(nil),          // 192: farm.v1.Security
+	(*Token)(nil),             // 193: farm.v1.Token
+	(*CreateToken)(nil),       // 194: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 195: farm.v1.ListTokens
+	(*TokenList)(nil),         // 196: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 197: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 198: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 199: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 200: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 201: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 202: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 203: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 204: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 205: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 206: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 207: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 208: farm.v1.BackupData
+	nil,                       // 209: farm.v1.Work.ArgsEntry
+	nil,                       // 210: farm.v1.Work.FilesEntry
+	nil,                       // 211: farm.v1.Submit.ResourcesEntry
+	nil,                       // 212: farm.v1.JobSpec.FilesEntry
+	nil,                       // 213: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 214: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 215: farm.v1.Overview.TasksEntry
+	nil,                       // 216: farm.v1.TaskWork.FilesEntry
+	nil,                       // 217: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -20454,8 +20569,8 @@ var file_farm_proto_depIdxs = []int32{
 	52,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	53,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	54,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	180, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	179, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	181, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	180, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	55,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	58,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	62,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -20484,16 +20599,16 @@ var file_farm_proto_depIdxs = []int32{
 	72,  // 55: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	73,  // 56: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	15,  // 57: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	193, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	194, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	196, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	198, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	197, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	199, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	202, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	203, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	204, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	205, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	194, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	195, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	197, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	199, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	198, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	200, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	203, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	204, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	205, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	206, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	125, // 68: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	8,   // 69: farm.v1.Reply.error:type_name -> farm.v1.Error
 	74,  // 70: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -20506,7 +20621,7 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 77: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	111, // 78: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
 	105, // 79: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	181, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	182, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	106, // 81: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	107, // 82: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	108, // 83: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -20523,21 +20638,21 @@ var file_farm_proto_depIdxs = []int32{
 	27,  // 94: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	135, // 95: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	16,  // 96: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	191, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
-	195, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	200, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	192, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
+	196, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	201, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 100: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 101: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	208, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	209, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	46,  // 103: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	209, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	210, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	83,  // 105: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	10,  // 106: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 107: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	9,   // 108: farm.v1.Submit.work:type_name -> farm.v1.Work
 	32,  // 109: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	210, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	157, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	211, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	158, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	17,  // 112: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	8,   // 113: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	12,  // 114: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -20555,35 +20670,35 @@ var file_farm_proto_depIdxs = []int32{
 	35,  // 126: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	35,  // 127: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	38,  // 128: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	156, // 129: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	155, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	157, // 129: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	156, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	57,  // 131: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	59,  // 132: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	211, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	157, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	212, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	212, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	158, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	213, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	60,  // 136: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	61,  // 137: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	61,  // 138: farm.v1.Here.mark:type_name -> farm.v1.FileID
 	76,  // 139: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	79,  // 140: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	79,  // 141: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	156, // 142: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	156, // 143: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	157, // 142: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	157, // 143: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	140, // 144: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	75,  // 145: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	12,  // 146: farm.v1.Task.options:type_name -> farm.v1.Submit
-	156, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	213, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	157, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	214, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	10,  // 149: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	11,  // 150: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	78,  // 151: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
 	76,  // 152: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	148, // 153: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	149, // 153: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
 	76,  // 154: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	79,  // 155: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	79,  // 156: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	156, // 157: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	157, // 157: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	11,  // 158: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
 	78,  // 159: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
 	76,  // 160: farm.v1.InputError.error:type_name -> farm.v1.TaskError
@@ -20597,7 +20712,7 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 168: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	74,  // 169: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	89,  // 170: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	214, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	215, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	92,  // 172: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	93,  // 173: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -20610,17 +20725,17 @@ var file_farm_proto_depIdxs = []int32{
 	93,  // 181: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	116, // 182: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
 	97,  // 183: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	148, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	149, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	9,   // 185: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	215, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	157, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	216, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	158, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	102, // 188: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	103, // 189: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	156, // 190: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	157, // 190: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	107, // 191: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	112, // 192: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	113, // 193: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	155, // 194: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	156, // 194: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	109, // 195: farm.v1.History.versions:type_name -> farm.v1.Version
 	74,  // 196: farm.v1.MessageList.failed:type_name -> farm.v1.Task
 	59,  // 197: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
@@ -20632,141 +20747,142 @@ var file_farm_proto_depIdxs = []int32{
 	126, // 203: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	135, // 204: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	37,  // 205: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	191, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
+	192, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
 	123, // 207: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	121, // 208: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	122, // 209: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	134, // 210: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	183, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	184, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	124, // 212: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	127, // 213: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	147, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	147, // 215: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	148, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	148, // 215: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
 	136, // 216: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
 	139, // 217: farm.v1.Event.output:type_name -> farm.v1.Output
 	140, // 218: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	74,  // 219: farm.v1.Event.task:type_name -> farm.v1.Task
-	146, // 220: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	153, // 221: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	152, // 222: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	152, // 223: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	147, // 220: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	154, // 221: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	153, // 222: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	153, // 223: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	139, // 224: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	140, // 225: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	145, // 226: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	146, // 226: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
 	142, // 227: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
 	144, // 228: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	156, // 229: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	157, // 229: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
 	8,   // 230: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	156, // 231: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 232: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	152, // 233: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	147, // 234: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	216, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 236: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	155, // 237: farm.v1.Complete.put:type_name -> farm.v1.Item
-	77,  // 238: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 239: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	171, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	172, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	177, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
-	154, // 243: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	156, // 244: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	148, // 245: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	156, // 246: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	156, // 247: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	158, // 248: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	156, // 249: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	156, // 250: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	156, // 251: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	156, // 252: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	156, // 253: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 254: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 255: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 256: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	166, // 257: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	167, // 258: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	168, // 259: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	152, // 260: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	152, // 261: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	152, // 262: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	152, // 263: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	143, // 264: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	167, // 265: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	59,  // 266: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	173, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
-	174, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	156, // 269: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	169, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	170, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	147, // 272: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	157, // 273: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	156, // 274: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 275: farm.v1.Load.items:type_name -> farm.v1.Item
-	175, // 276: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 277: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	176, // 278: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 279: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	176, // 280: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	178, // 281: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 282: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 283: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	177, // 284: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 285: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	176, // 286: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	176, // 287: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	182, // 288: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 289: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 290: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	183, // 291: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	183, // 292: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 293: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	192, // 294: farm.v1.Security.token:type_name -> farm.v1.Token
-	192, // 295: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	192, // 296: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	201, // 297: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 298: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 299: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 300: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	206, // 301: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 302: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 303: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 304: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 305: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 306: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 307: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 308: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 309: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 310: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 311: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	184, // 312: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	185, // 313: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	187, // 314: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	186, // 315: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	189, // 316: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 317: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 318: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 319: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	207, // 320: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 321: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 322: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 323: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 324: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 325: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 326: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 327: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 328: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 329: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 330: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 331: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	188, // 332: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	188, // 333: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	188, // 334: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	190, // 335: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	317, // [317:336] is the sub-list for method output_type
-	298, // [298:317] is the sub-list for method input_type
-	298, // [298:298] is the sub-list for extension type_name
-	298, // [298:298] is the sub-list for extension extendee
-	0,   // [0:298] is the sub-list for field type_name
+	157, // 231: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	145, // 232: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	153, // 233: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	153, // 234: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	148, // 235: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	217, // 236: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 237: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	156, // 238: farm.v1.Complete.put:type_name -> farm.v1.Item
+	77,  // 239: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 240: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	172, // 241: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	173, // 242: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	178, // 243: farm.v1.Complete.access:type_name -> farm.v1.Access
+	155, // 244: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	157, // 245: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	149, // 246: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	157, // 247: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	157, // 248: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	159, // 249: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	157, // 250: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	157, // 251: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	157, // 252: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	157, // 253: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	157, // 254: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 255: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 256: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 257: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	167, // 258: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	168, // 259: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	169, // 260: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	153, // 261: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	153, // 262: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	153, // 263: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	153, // 264: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	143, // 265: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	168, // 266: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	59,  // 267: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	174, // 268: farm.v1.Assign.load:type_name -> farm.v1.Load
+	175, // 269: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	157, // 270: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	170, // 271: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	171, // 272: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	148, // 273: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	158, // 274: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	157, // 275: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	156, // 276: farm.v1.Load.items:type_name -> farm.v1.Item
+	176, // 277: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	153, // 278: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	177, // 279: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	156, // 280: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	177, // 281: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	179, // 282: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	46,  // 283: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	156, // 284: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	178, // 285: farm.v1.Commit.access:type_name -> farm.v1.Access
+	45,  // 286: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	177, // 287: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	177, // 288: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	183, // 289: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	105, // 290: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 291: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	184, // 292: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	184, // 293: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 294: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	193, // 295: farm.v1.Security.token:type_name -> farm.v1.Token
+	193, // 296: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	193, // 297: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	202, // 298: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 299: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 300: farm.v1.Farm.One:input_type -> farm.v1.Call
+	137, // 301: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	207, // 302: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	141, // 303: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	150, // 304: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	152, // 305: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	160, // 306: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	162, // 307: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	164, // 308: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	128, // 309: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	164, // 310: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	130, // 311: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	132, // 312: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	185, // 313: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	186, // 314: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	188, // 315: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	187, // 316: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	190, // 317: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 318: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 319: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	138, // 320: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	208, // 321: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	166, // 322: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	151, // 323: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	152, // 324: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	161, // 325: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	163, // 326: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	165, // 327: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	129, // 328: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	165, // 329: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	131, // 330: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	133, // 331: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	126, // 332: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	189, // 333: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	189, // 334: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	189, // 335: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	191, // 336: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	318, // [318:337] is the sub-list for method output_type
+	299, // [299:318] is the sub-list for method input_type
+	299, // [299:299] is the sub-list for extension type_name
+	299, // [299:299] is the sub-list for extension extendee
+	0,   // [0:299] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20886,7 +21002,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[162].OneofWrappers = []any{
+	file_farm_proto_msgTypes[163].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -20898,14 +21014,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[180].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[181].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   213,
+			NumMessages:   214,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

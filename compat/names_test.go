@@ -26,6 +26,8 @@ const notForUsers = "It is not meant for users."
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
+	"a slow batch leaves its unstarted inputs to other slots":                               {"namespace.Run.YieldAfter", "scheduler.Complete.Yield", "scheduler.Yield"},
+	"the status names slots that a worker cannot fill":                                      {"replica/leases.Connection.Shortages"},
 	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
 	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
 	"the nodes record and show why a task exists, and who knows of its failure": {

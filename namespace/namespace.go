@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 )
 
 // Items is the durable form of a namespace. The package documentation describes keys and values.
@@ -174,6 +175,9 @@ type Run struct {
 	Fold bool `json:"fold,omitempty"`
 	// Last keeps only the result of the last input.
 	Last bool `json:"last,omitempty"`
+	// YieldAfter, unless it is 0, lets the run end between two inputs when the calls have taken so
+	// long. It then has results only for the first inputs.
+	YieldAfter time.Duration `json:"yieldAfter,omitempty"`
 	// Engine names the engine to use. If it is empty, the namespace decides. The run fails with
 	// *EngineError if the namespace already uses another engine.
 	Engine string `json:"engine,omitempty"`

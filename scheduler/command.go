@@ -204,6 +204,8 @@ type Complete struct {
 	Access *Access
 	// Parts divide the task if the attempt does not succeed, see job_divide.go.
 	Parts []Part
+	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9, see job_yield.go.
+	Yield *Yield
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
@@ -385,6 +387,7 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
 	if c.Condition != (Condition{}) {
 		b = c.Condition.append(append(b, cmdConditioned))
 	}

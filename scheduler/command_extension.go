@@ -14,7 +14,8 @@ import "farm/internal/wire"
 const (
 	extAwaited    = 1 // Submit.Awaited
 	extUnreported = 2 // Submit.Unreported
-	extNewest     = extUnreported
+	extYield      = 9 // Complete.Yield
+	extNewest     = extYield
 )
 
 // extensible is a command that can have an extension.
@@ -108,5 +109,21 @@ func (c *Submit) setExtension(tag uint64, _ *wire.Reader) bool {
 	default:
 		return false
 	}
+	return true
+}
+
+func (c *Complete) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.Yield != nil {
+		w.put(extYield, c.Yield.append(nil))
+	}
+	return w.out
+}
+
+func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extYield {
+		return false
+	}
+	c.Yield = readYield(value)
 	return true
 }

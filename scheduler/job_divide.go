@@ -29,7 +29,11 @@ func appendParts(b []byte, parts []Part) []byte {
 	if len(parts) == 0 {
 		return b
 	}
-	b = wire.AppendUint(append(b, cmdParts), uint64(len(parts)))
+	return appendPartList(append(b, cmdParts), parts)
+}
+
+func appendPartList(b []byte, parts []Part) []byte {
+	b = wire.AppendUint(b, uint64(len(parts)))
 	for _, p := range parts {
 		b = wire.AppendBytes(wire.AppendString(b, p.ID), p.Body)
 		b = wire.AppendUint(wire.AppendUint(b, p.Span.First), p.Span.Count)
@@ -37,12 +41,16 @@ func appendParts(b []byte, parts []Part) []byte {
 	return b
 }
 
-// decodeParts decodes the parts of a task and the Complete to which they belong.
-func decodeParts(r *wire.Reader) (Command, error) {
-	var parts []Part
+func readPartList(r *wire.Reader) (parts []Part) {
 	for range r.Count() {
 		parts = append(parts, Part{r.String(), r.Bytes(), Span{r.Uint(), r.Uint()}})
 	}
+	return parts
+}
+
+// decodeParts decodes the parts of a task and the Complete to which they belong.
+func decodeParts(r *wire.Reader) (Command, error) {
+	parts := readPartList(r)
 	t := r.Byte()
 	if len(parts) == 0 || t == cmdParts || t == cmdConditioned || t == cmdAs {
 		return nil, wire.ErrCorrupt
@@ -61,10 +69,14 @@ func decodeParts(r *wire.Reader) (Command, error) {
 
 // divides reports whether an attempt that ends with the given status divides its task.
 func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
+	isSetback := status == Failure || status == Permanent || status == Blocked || status == Snoozed
+	return isSetback && s.partsAllowed(t, parts)
+}
+
+// partsAllowed reports whether a task of a map can become these parts.
+func (s *State) partsAllowed(t *TaskRecord, parts []Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > MaxParts || s.Level < DividedTasks:
-		return false
-	case status != Failure && status != Permanent && status != Blocked && status != Snoozed:
 		return false
 	case s.jobs[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false
@@ -95,20 +107,25 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	j := s.jobs[t.Job]
 	j.Total += uint64(len(parts) - 1)
 	s.touchJob(j)
-	ordered := t.span().Count > 0
 	s.requeue(t)
 	if t.Priority < math.MaxInt32 {
 		t.Priority++ // the inputs have had their turn, and must not wait behind the rest of the job
 	}
 	s.setBody(t, parts[0].Body)
-	if ordered {
+	if t.span().Count > 0 {
 		t.Options.Span = parts[0].Span
 	}
 	s.setInputs(t, parts[0].Span.Count)
 	s.enqueue(t)
-	for _, p := range parts[1:] {
+	s.addParts(t, parts[1:], t.Priority)
+}
+
+// addParts creates the tasks that take over inputs of t.
+func (s *State) addParts(t *TaskRecord, parts []Part, priority int32) {
+	for _, p := range parts {
 		n := s.copyTask(t, p.ID, p.Body)
-		if ordered {
+		n.Priority = priority
+		if t.span().Count > 0 {
 			n.Options.Span = p.Span
 		}
 		s.setInputs(n, p.Span.Count)

@@ -316,6 +316,8 @@ const (
 	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
 	// its failure. See task_source.go.
 	recordedSources = 9
+	// yieldingBatches is the level from which a batch can leave its unstarted inputs to new tasks. See job_yield.go.
+	yieldingBatches = 9
 	// keptStarts is the level from which a retry keeps the start time of an object's timer. See task_retry.go.
 	keptStarts = 9
 	// wantedFailures is the level from which a failed named timer or reply stays while its object wants it. See task_ties.go.

@@ -57,6 +57,13 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	}
 	s.revokeLoser(t, c)
 	s.recordUsage(t, c.Usage)
+	if c.Yield != nil {
+		if !s.mayYield(t, c) {
+			s.discardAttempt(t, c)
+			return Result{Code: OK, Order: t.Order}
+		}
+		s.yield(t, c.Yield)
+	}
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}

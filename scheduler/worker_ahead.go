@@ -46,7 +46,7 @@ const (
 	manyAttempts    = 16 << 10 // attempts in the farm from which each slot gets only one in advance
 )
 
-// attemptBytes returns the size of an attempt. It does not change while the task runs.
+// attemptBytes returns the size of an attempt. Only a yield changes it while the task runs.
 func (t *TaskRecord) attemptBytes() int { return attemptOverhead + t.BodyBytes() }
 
 // isLaden reports whether a worker must get no more attempts in advance.

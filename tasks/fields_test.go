@@ -25,6 +25,8 @@ var notFromFields = map[string]string{
 	"Work.encoded":            "Program.Method, and tasks that send messages",
 	"Work.read_at":            "snapshots",
 	"Work.divided_after":      "the farm",
+	"Work.yielded":            "the farm",
+	"Work.automatic":          "stage check",
 	"Work.fold_part":          "the farm",
 	"Work.originals":          "stage check",
 	"Work.divisible":          "stage check",

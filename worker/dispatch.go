@@ -240,6 +240,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.source, req.call, req.inputs, req.first, req.engine = wk.Source, wk.Call, wk.Inputs, wk.First, wk.Engine
 		req.forFold, req.strict = a.JobSpec.GetFoldCall() != "", a.JobSpec.GetStrict()
 		req.fit = !wk.Divisible
+		req.yieldAfter = batches.YieldAfter(a.Assign, wk)
 		if a.JobSpec != nil && req.source == "" {
 			req.source = a.JobSpec.Source
 			if req.call == "" {

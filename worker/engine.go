@@ -118,7 +118,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		Engine:  req.engine,
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
-		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit,
+		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit, YieldAfter: req.yieldAfter,
 	}
 	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
 	r.Inputs = slices.Grow(r.Inputs, len(req.inputs))

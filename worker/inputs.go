@@ -24,7 +24,7 @@ func (c *connection) nextInput() {
 // timeLimit returns the time for a request whose task has the given timeout, and how often that time can begin again.
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
-	case req.trial:
+	case req.trial && req.yieldAfter == 0:
 		return min(timeout, batches.TrialTime), 0
 	case req.job == "" || req.message:
 		return timeout, 0

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"time"
 
 	"farm/internal/nsimport"
 	"farm/internal/run/agent/attempts"
@@ -135,6 +136,8 @@ type request struct {
 	fold      bool   // this is a fold: load the source only if the namespace does not contain it
 	engine    string // engine for the source and the call; a fold uses it only in an empty namespace
 
+	yieldAfter time.Duration // see package batches
+
 	set   string // name of the variable to set to value, instead of running source
 	value []byte
 }
@@ -194,6 +197,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(b, req.engine)
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendBool(b, req.fit)
+	b = wire.AppendInt(b, int64(req.yieldAfter))
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
@@ -223,6 +227,7 @@ func readRequest(body []byte) (*request, error) {
 	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine = r.String()
 	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
+	req.yieldAfter = time.Duration(r.Int())
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()

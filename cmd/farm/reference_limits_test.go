@@ -186,6 +186,7 @@ var limitTables = []struct {
 		{"processes for the slots of all deployments on a worker; fewer with a low limit of open files", "internal/base/sys/openfiles.maxSlotProcesses", "number"},
 		{"size up to which an object shares its process with other objects", "worker/internal/program.maxSharedBytes", "bytes"},
 		{"further idle processes with a namespace on a worker, at most one for 512 permitted open files", "internal/base/sys/openfiles.MaxReceivers", "number"},
+		{"further such processes on a worker with spare memory; fewer with a low limit of open files", "internal/base/sys/openfiles.maxContexts", "number"},
 	}},
 	{"Namespaces", []limit{
 		{"variables of a namespace", "namespace.DefaultMaxVariables", "number"},

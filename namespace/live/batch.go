@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"sync/atomic"
+	"time"
 
 	"farm/internal/base/text/directjson"
 	"farm/internal/command/argv"
@@ -23,6 +25,7 @@ type batch struct {
 	calls   int
 	results []ns.CallResult // their number is the index of the current input
 	mark    int             // number of tasks that were submitted before the current call
+	isLate  atomic.Bool     // the time of Run.YieldAfter has passed
 
 	// These fields belong to the instance of the engine.
 	outs   []*engineVar
@@ -40,8 +43,12 @@ const errorWithoutText = "the function returned an error without a text"
 // nullJSON is the result of calls without a value. Nothing may change it.
 var nullJSON = json.RawMessage("null")
 
-// callEach calls the function once for each input.
-func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
+// setupFactor delays the yield of a run whose source is slow, for example because it builds a table.
+// Each task that takes over inputs runs that source again.
+const setupFactor = 4
+
+// callEach calls the function once for each input, until the run yields. began is the start of the run.
+func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallResult, error) {
 	n := len(t.run.Inputs)
 	if n == 0 && len(u.In) == 0 || t.run.Message {
 		n = 1
@@ -57,7 +64,12 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	}
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
 	b.findVars()
-	for len(b.results) < n {
+	if t.run.YieldAfter > 0 {
+		wait := max(t.run.YieldAfter, setupFactor*time.Since(began))
+		timer := time.AfterFunc(wait, func() { b.isLate.Store(true) }) // cheaper than a clock for each input
+		defer timer.Stop()
+	}
+	for b.starts(len(b.results)) {
 		r, err := b.call(ctx)
 		switch {
 		case err == nil:
@@ -76,6 +88,11 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 		}
 	}
 	return b.results, nil
+}
+
+// starts reports whether the run goes on with the input that has this index.
+func (b *batch) starts(input int) bool {
+	return input < b.calls && (input == 0 || !b.isLate.Load())
 }
 
 // findVars looks up the parameters and results in the current instance.
@@ -130,7 +147,7 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 // reports false, it has changed only the parameters.
 func (b *batch) advance(ctx context.Context, m *vmEngine) bool {
 	next, s := len(b.results)+1, b.submissions
-	if next == b.calls || b.returnedError() || s.firstError() != nil || s.waits.Load() {
+	if !b.starts(next) || b.returnedError() || s.firstError() != nil || s.waits.Load() {
 		return false
 	}
 	j := b.directResult()

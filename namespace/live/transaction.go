@@ -38,6 +38,7 @@ type tx struct {
 }
 
 func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
+	began := time.Now()
 	var res ns.RunResult
 	if err := t.live.guests.loadVars(); err != nil {
 		return res, err
@@ -67,7 +68,7 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 		if outs := valueResults(call); t.run.Fold && len(outs) == 1 {
 			res.ResultType = plainType(outs[0])
 		}
-		if res.Results, err = t.callEach(ctx, call); err != nil {
+		if res.Results, err = t.callEach(ctx, call, began); err != nil {
 			return res, err
 		}
 	}

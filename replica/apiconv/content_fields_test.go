@@ -20,6 +20,8 @@ var notCompared = map[string]string{
 	"Work.encoded":         "it is another form of inputs, and counts only if these lack their JSON",
 	"Work.divisible":       "the oldest clients do not set it",
 	"Work.divided_after":   "the farm sets it",
+	"Work.yielded":         "the farm sets it",
+	"Work.automatic":       "a job can continue with another size of batches",
 	"Work.originals":       "equal inputs suffice",
 	"Work.fold_part":       "the farm sets it",
 	"Work.read_at":         "each request pins another log index",

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
+	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -16,9 +17,14 @@ import (
 // arguments. A task beyond it gets fewer parts, which can be divided again.
 const maxRepeatedBytes = 512 << 10
 
-// MayDivide reports whether a report can need AddParts. A success needs it if the scheduler can
-// refuse its effects.
+// MayDivide reports whether a report can need AddParts.
 func MayDivide(c *scheduler.Complete) bool {
+	return c.Yield != nil || mayFail(c)
+}
+
+// mayFail reports whether a report can end its attempt with a failure that divides the task. A success
+// can if the scheduler refuses its effects.
+func mayFail(c *scheduler.Complete) bool {
 	switch c.Status {
 	case scheduler.Failure, scheduler.Permanent, scheduler.Blocked:
 		return true
@@ -31,8 +37,13 @@ func MayDivide(c *scheduler.Complete) bool {
 
 // AddParts adds the parts to a report into which the scheduler divides a task of a map or of its fold. It adds none
 // if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
-// that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs.
+// that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs, and
+// the parts of a batch that has yielded.
 func AddParts(s *scheduler.State, c *scheduler.Complete) {
+	if c.Yield != nil && !feature.Yields.In(s.Level) { // older nodes could not read the command
+		*c = scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Status: scheduler.Snoozed}
+		return
+	}
 	t := s.Task(c.Task)
 	if s.Level < scheduler.DividedTasks || t == nil || t.Job == "" || t.State != scheduler.Running {
 		return
@@ -47,6 +58,18 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {
 		return
 	}
+	work.Automatic = batches.IsAutomatic(work) // the parts are too small to show it
+	if c.Yield != nil {
+		addYieldedParts(s, j, work, c.Yield)
+		if len(work.Inputs) < 2 || !mayFail(c) {
+			return
+		}
+	}
+	addPartsForFailure(j, t, work, c)
+}
+
+// addPartsForFailure adds the parts into which a batch is divided if its attempt does not succeed.
+func addPartsForFailure(j *scheduler.Job, t *scheduler.TaskRecord, work *api.Work, c *scheduler.Complete) {
 	var o api.Outcome
 	trial := batches.IsTrial(work, c.Attempt)
 	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
@@ -54,7 +77,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	}
 	inputs := work.Inputs
 	keep := batches.Cut(work)
-	most := min(max(maxRepeatedBytes/proto.Size(work), 2), scheduler.MaxParts)
+	most := mostParts(work)
 	if trial {
 		most = min(most, (len(inputs)+batches.Usual-1)/batches.Usual)
 		if c.Status == scheduler.Failure || c.Status == scheduler.Permanent {
@@ -65,15 +88,26 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	work.DividedAfter = c.Attempt
 	for i, from := range bounds[:len(bounds)-1] {
 		keep(from, bounds[i+1])
-		body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
+		part, err := partOf(t.Job, work)
 		if err != nil {
 			c.Parts = nil
 			return
 		}
-		span := scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
-		c.Parts = append(c.Parts, scheduler.Part{ID: mapTaskID(t.Job, work.First), Body: body, Span: span})
+		c.Parts = append(c.Parts, part)
 		work.DividedAfter = 0 // the other parts are new tasks
 	}
+}
+
+// mostParts returns the greatest number of parts for a batch from which the inputs are cut.
+func mostParts(cut *api.Work) int {
+	return min(max(maxRepeatedBytes/proto.Size(cut), 2), scheduler.MaxParts)
+}
+
+// partOf returns the task of a job that runs a batch.
+func partOf(job string, work *api.Work) (scheduler.Part, error) {
+	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
+	span := scheduler.Span{First: work.First, Count: uint64(len(work.Inputs))}
+	return scheduler.Part{ID: mapTaskID(job, work.First), Body: body, Span: span}, err
 }
 
 // addFailedInputs names the failed inputs in a report whose other inputs have results.

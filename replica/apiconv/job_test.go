@@ -50,10 +50,13 @@ type jobWorld struct {
 	steps       []*scheduler.Replace // next steps of pending
 
 	unfoldable map[uint64]bool // results for which the fold fails
+	slow       map[uint64]bool // inputs after which a batch yields
+	runs       map[uint64]int  // how often each input has run
 }
 
 func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
 	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
+	w.runs = map[uint64]int{}
 	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
 	for range w.rnd.IntN(3) {
 		w.bad[w.rnd.Uint64N(w.inputs)], w.fatal[w.rnd.Uint64N(w.inputs)] = true, true
@@ -178,6 +181,12 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	o := &api.Outcome{}
 	for i, in := range work.Inputs {
 		n := work.First + uint64(i)
+		if i > 0 && w.slow[n-1] {
+			c.Yield = &scheduler.Yield{Unstarted: uint32(len(work.Inputs) - i)}
+			work.Inputs = work.Inputs[:i]
+			break
+		}
+		w.runs[n]++
 		if w.fatal[n] {
 			o, c.Status, c.InputsDone = &api.Outcome{}, scheduler.Failure, 0
 			break

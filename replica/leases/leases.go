@@ -268,13 +268,15 @@ type Connection struct {
 	// What its attempts use at present, as in api.Use.
 	MilliCPUs uint32
 	Memory    int64
+
+	use *api.Use // the last one; can be nil
 }
 
 // Connections returns the workers that have a session, by ID.
 func (r *Roster) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
-		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link, x.usedMilliCPUs, x.usedMemory}
+		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link, x.usedMilliCPUs, x.usedMemory, x.use}
 	}
 	return out
 }
@@ -296,6 +298,7 @@ type Session struct {
 	reportedLost   bool              // LostWorkers has returned the command that reports the worker as lost
 	givenUp        bool              // see giveUp
 	isolation      string
+	use            *api.Use
 	usedMilliCPUs  uint32
 	usedMemory     int64
 	hasHandlers    bool // the worker runs handlers in its own process
@@ -416,6 +419,9 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	}
 	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
 	copyTies(cmd, c)
+	if c.Unstarted > 0 {
+		cmd.Yield = &scheduler.Yield{Unstarted: c.Unstarted}
+	}
 	return cmd, nil
 }
 
@@ -536,6 +542,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
+	a.MayYield = mayYield(s, t)
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"slices"
+
 	"farm/api"
 	"farm/internal/work/kinds"
 )
@@ -26,7 +28,19 @@ func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
 		millicpus, memory = millicpus+u.millicpus, memory+u.memory
 	}
 	if noticeable(int64(g.use.GetMillicpus()), int64(millicpus), noticeableMillicpus) || noticeable(g.use.GetMemory(), memory, noticeableMemory) {
-		g.use = &api.Use{Millicpus: millicpus, Memory: memory}
+		g.use = &api.Use{Millicpus: millicpus, Memory: memory, Shortages: g.use.GetShortages()}
+		g.outbox.Use(g.use)
+	}
+}
+
+// SetShortages records the deployments whose slots the worker cannot fill. The next heartbeat tells the
+// leader of a change. The caller must hold the lock.
+func (g *Agent) SetShortages(list []*api.SlotShortage) {
+	isSame := func(told, is *api.SlotShortage) bool {
+		return told.Deployment == is.Deployment && told.Method == is.Method && !noticeable(told.CallBytes, is.CallBytes, 0)
+	}
+	if !slices.EqualFunc(g.use.GetShortages(), list, isSame) {
+		g.use = &api.Use{Millicpus: g.use.GetMillicpus(), Memory: g.use.GetMemory(), Shortages: list}
 		g.outbox.Use(g.use)
 	}
 }

@@ -1,8 +1,11 @@
-// Package batches has the sizes of the batches of a map, and the rule that makes large ones harmless.
+// Package batches has the sizes of the batches of a map, and the rules that make large ones harmless.
 //
 // Very short inputs need large batches, or the cost of their tasks dominates. But later inputs can be slow, and then
-// one slot would work for hours while others are idle. So a large batch is only a trial. If it does not succeed
-// quickly with all its inputs, the farm discards the attempt and divides the task into batches of the usual size.
+// one slot would work for hours while others are idle. So a slow batch yields: it stops between two inputs, and
+// reports the results that it has. New tasks get the unstarted inputs.
+//
+// A large batch is also only a trial. If it fails, the farm discards the attempt and divides the task into batches of
+// the usual size. A trial that cannot yield, for example on a worker of an earlier release, fails after TrialTime.
 package batches
 
 import (
@@ -16,7 +19,10 @@ const (
 	Usual = 256
 	// Large is the greatest number of inputs in a trial.
 	Large = 4096
-	// TrialTime is the time that all inputs of a trial have together.
+	// YieldTime is the time after which an automatic batch starts no further input. It is five times
+	// the duration at which clients aim, so that a busy machine alone rarely makes a batch yield.
+	YieldTime = 500 * time.Millisecond
+	// TrialTime is the time that all inputs of a trial have together, unless it can yield.
 	TrialTime = 2 * time.Second
 	// MaxFoldFailures is the number of failed fold tasks of a job from which a farm at feature level 4 divides no more.
 	MaxFoldFailures = 100
@@ -28,6 +34,20 @@ const (
 // IsTrial reports whether the attempt with this number is a trial.
 func IsTrial(w *api.Work, attempt uint32) bool {
 	return w.GetDivisible() && len(w.GetInputs()) > Usual && attempt <= maxTrials
+}
+
+// IsAutomatic reports whether farm has chosen the size of a batch. Clients of earlier releases do
+// not mark such a batch, but no user can choose more than Usual inputs.
+func IsAutomatic(w *api.Work) bool {
+	return w.GetDivisible() && (w.GetAutomatic() || len(w.GetInputs()) > Usual)
+}
+
+// YieldAfter returns the time after which an attempt yields, or 0 if it must run all its inputs.
+func YieldAfter(a *api.Assign, w *api.Work) time.Duration {
+	if a.GetMayYield() && IsAutomatic(w) && len(w.GetInputs()) > 1 {
+		return YieldTime
+	}
+	return 0
 }
 
 // InPart reports whether the input of a batch with this index belongs to a part of its fold. nil is the whole batch.

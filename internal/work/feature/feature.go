@@ -74,6 +74,7 @@ const (
 
 	DistantTimes // start times and deadlines can be a hundred years away
 	Sources      // tasks record why they exist, and whether a client waits
+	Yields       // a slow batch gives its unstarted inputs to new tasks
 
 	count
 )
@@ -150,6 +151,7 @@ var table = [count]struct {
 
 	DistantTimes: {9, "a later time needs", ""},
 	Sources:      {9, "the sources of tasks need", ""},
+	Yields:       {9, "batches that yield need", ""},
 }
 
 // Level returns the first feature level that has the feature.

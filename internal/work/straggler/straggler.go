@@ -33,15 +33,21 @@ func Describe(first, count uint64, value, worker string, age, typical time.Durat
 type Options struct {
 	Job, Task, Worker string
 	Node              string // node of the worker, or empty
+	Inputs            uint64 // number of inputs in the task
 	CanSpeculate      bool   // the attempt could get a second one if its job asked for that
 	FailedOn          string // worker on which another attempt has failed meanwhile, or empty
 }
 
-// Remedy returns the remedy for an attempt that hangs.
+// Remedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung machine.
 func Remedy(o Options) string {
 	remedy := fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, o.Worker)
 	if o.Node != "" {
 		remedy = fmt.Sprintf(`if that machine hangs, use "farm node drain %s", and then cancel and retry the job`, o.Node)
+	}
+	if o.Inputs > 1 {
+		remedy = `if these inputs are slow themselves, "--chunk 1" lets the next job run them side by side; ` + remedy
+	} else {
+		remedy = "the input may just be slow; " + remedy
 	}
 	switch {
 	case o.FailedOn != "":

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"farm/internal/resources"
 )
 
 const (
@@ -22,6 +24,7 @@ type SlotHolder struct {
 
 // heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor time.
 func (f *finder) heldSlots() {
+	unfilled := f.unfilledSlots()
 	spare := map[SlotHolder]int64{} // thousandths of a CPU below idlePercent, on all workers together
 	for _, w := range f.Status.GetWorkers() {
 		for _, h := range f.SlotHolders[w.Id] {
@@ -31,7 +34,7 @@ func (f *finder) heldSlots() {
 	}
 	byName := func(a, b SlotHolder) int { return cmp.Compare(a.Deployment, b.Deployment) }
 	for _, h := range slices.SortedFunc(maps.Keys(spare), byName) {
-		if spare[h] <= 0 {
+		if spare[h] <= 0 || unfilled[h.Deployment] { // more slots would not help
 			continue
 		}
 		remedy := fmt.Sprintf(`if they wait for other servers, repeat its "farm deploy" with "--slots %d"`, advisedSlots)
@@ -40,4 +43,27 @@ func (f *finder) heldSlots() {
 		}
 		f.add(Slots, h.Deployment, remedy, "calls wait for slots in which the calls of the deployment %s hardly use the processors", h.Deployment)
 	}
+}
+
+// unfilledSlots finds and returns the deployments whose slots a worker cannot fill. It names one such
+// worker for each of them.
+func (f *finder) unfilledSlots() map[string]bool {
+	const lack = "calls of the deployment %s wait, because worker %s has too "
+	found := map[string]bool{}
+	for _, w := range f.Status.GetWorkers() {
+		for _, s := range f.Shortages[w.Id] {
+			switch {
+			case found[s.Deployment]:
+			case s.Method == "":
+				f.add(Slots, s.Deployment, `raise "ulimit -n" for that worker, or add workers`,
+					lack+"few open files for its slots", s.Deployment, w.Id)
+			default:
+				f.add(Slots, s.Deployment, `give that worker more "--memory", or add workers`,
+					lack+"little memory for its slots: a call of %.200q needs up to %s",
+					s.Deployment, w.Id, s.Method, resources.FormatSize(s.CallBytes))
+			}
+			found[s.Deployment] = true
+		}
+	}
+	return found
 }

@@ -26,3 +26,17 @@ func TestHeldSlotsNeedIdleProcessors(t *testing.T) {
 		}
 	}
 }
+
+func TestShortageReplacesTheAdviceForMoreSlots(t *testing.T) {
+	for method, remedy := range map[string]string{"Agent.Read": "--memory", "": "ulimit -n"} {
+		short := []*api.SlotShortage{{Deployment: "a-*", Method: method, CallBytes: 200 << 20}}
+		found := Find(Facts{
+			Status:      &api.Status{Workers: []*api.WorkerInfo{{Id: "v", Slots: 2}, {Id: "w", Slots: 2}}},
+			SlotHolders: map[string][]SlotHolder{"w": {{Deployment: "a-*", Slots: 100}}},
+			Shortages:   map[string][]*api.SlotShortage{"v": short, "w": short},
+		})
+		if len(found) != 1 || !strings.Contains(found[0].Remedy, remedy) || !strings.Contains(found[0].Message, method) {
+			t.Errorf("%q: the problems are %v", method, found)
+		}
+	}
+}

@@ -67,6 +67,8 @@ type Facts struct {
 	ExpiredFailures map[string]ExpiredFailures
 	// SlotHolders has a list for the ID of each worker.
 	SlotHolders map[string][]SlotHolder
+	// Shortages has a list for the ID of each worker.
+	Shortages map[string][]*api.SlotShortage
 	// LostUsers names what has lost chunks, as in "job render".
 	LostUsers []string
 }

@@ -254,7 +254,7 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts}
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the

@@ -10,6 +10,7 @@ import (
 	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
+	"farm/replica/leases"
 	"farm/scheduler"
 )
 
@@ -28,12 +29,14 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	if limited == nil && trouble.LostChunks(v) > 0 {
 		f.LostUsers = n.values.LostUsers()
 	}
+	attached := n.dispatch.Attached()
 	n.store.FSM.View(func(s *scheduler.State) {
 		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
 		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.SlotHolders = slotHolders(s, limited, f.Now-s.Shift)
+		f.Shortages = shortages(s, limited, attached)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		f.Callers = callers(s, limited)
 		addToken := func(id string) {
@@ -76,6 +79,28 @@ func slotHolders(s *scheduler.State, limited *scheduler.Token, now int64) map[st
 			if limited == nil || limited.CoversTask(t).Code == scheduler.OK {
 				d := t.Deployment()
 				byWorker[w.ID] = append(byWorker[w.ID], trouble.SlotHolder{Deployment: d.Pattern, Slots: d.Slots})
+			}
+		}
+	}
+	return byWorker
+}
+
+// shortages returns Facts.Shortages. It has only deployments of which the worker has a call that the token sees.
+func shortages(s *scheduler.State, limited *scheduler.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
+	byWorker := map[string][]*api.SlotShortage{}
+	for id, c := range attached {
+		if len(c.Shortages()) == 0 || s.Worker(id) == nil {
+			continue
+		}
+		visible := map[string]bool{}
+		for _, t := range s.Assigned(id) {
+			if d := t.Deployment(); d != nil && (limited == nil || limited.CoversTask(t).Code == scheduler.OK) {
+				visible[d.Pattern] = true
+			}
+		}
+		for _, x := range c.Shortages() {
+			if visible[x.GetDeployment()] {
+				byWorker[id] = append(byWorker[id], x)
 			}
 		}
 	}

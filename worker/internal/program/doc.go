@@ -12,7 +12,7 @@
 // # Methods
 //
 // A task with a namespace calls a method, and each field of its receiver is a variable (method.go). A process keeps the
-// decoded fields. Without a deployment it serves one receiver in one namespace. The agent caches the namespace, exactly as for cells. A call has these steps:
+// decoded fields. Without a deployment it serves one receiver in one namespace (contexts.go). The agent caches the namespace, exactly as for cells. A call has these steps:
 //
 //  1. The process describes its receiver (package schema). A process for cells compiles the missing declarations with
 //     namespace.Bind. They wait for the report. The executor remembers the answer for similar namespaces (bindings.go).

@@ -89,6 +89,7 @@ func (c *exchange) converse() (spent bool, err error) {
 	}
 	c.requests++
 	c.request.Number = c.requests
+	c.planYield()
 	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
 	if err == nil {
 		b, err = frame.End(c.request.Append(b))
@@ -101,7 +102,7 @@ func (c *exchange) converse() (spent bool, err error) {
 		c.buf = nil
 	}
 	limit, restarts := c.timeout, 0
-	if batches.IsTrial(c.attempt.Work, c.attempt.Number) {
+	if batches.IsTrial(c.attempt.Work, c.attempt.Number) && c.request.YieldAfter == 0 {
 		limit = min(limit, batches.TrialTime)
 	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
@@ -186,6 +187,7 @@ func (c *exchange) awaitReady() error {
 	}
 	renewsTemp := len(r.Rest()) > 0 && r.Bool()
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
+	c.canYield = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
@@ -252,7 +254,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 		return true, err
 	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
 		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
-	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
+	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && !c.mayEndEarly(resp), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
 		return true, frame.ErrInvalid
 	}
 	if c.method != nil {

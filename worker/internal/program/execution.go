@@ -34,8 +34,10 @@ type execution struct {
 	timeout  time.Duration
 	memory   int64
 	request  protocol.Request // with the inputs that have no result yet
+	yieldAt  time.Time        // see yield.go
 
-	method *methodCall // nil unless the task has a namespace
+	method       *methodCall // nil unless the task has a namespace
+	wasDisplaced bool        // the call gets crowdedWarning
 
 	results     outcome.Results
 	resultBytes int
@@ -77,6 +79,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.attach(x.takeDeployed())
 	case x.request.Call != "":
 		x.attach(x.takeIdle(x.identity))
+		x.wasDisplaced = x.process == nil && x.contexts.warns(x.identity.namespace)
 	}
 	x.takeSlot()
 	x.freeBookedMemory()
@@ -225,7 +228,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			x.attempt.Lost = workdir.Created{}
 			// The process may have answered before the worker saw that it had exceeded its memory.
 			x.request.Inputs, x.request.Skipped = allInputs, 0
-		case f != nil || err != nil || len(x.request.Inputs) == 0:
+		case f != nil || err != nil || len(x.request.Inputs) == 0 || x.yields():
 			return f, err
 		}
 		x.dropProcess()
@@ -357,6 +360,9 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	}
 	for _, notice := range x.methodNotices() {
 		p.output.Append(notice)
+	}
+	if x.wasDisplaced {
+		p.output.Append(crowdedWarning)
 	}
 	a.Stdout, a.Stderr = p.output.End(false)
 	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.

@@ -50,6 +50,7 @@ type Executor struct {
 	idle      []*process // the one that has waited longest comes first; the agent's lock guards it
 	objects   objects    // the agent's lock guards them
 	bindings  bindings
+	contexts  contexts // the agent's lock guards them
 
 	// For deployments with slots, see slots.go. The agent's lock guards these fields.
 	own           map[string]*ownSlots
@@ -60,6 +61,7 @@ type Executor struct {
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
 	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receivers: openfiles.Current().Receivers()}
+	e.contexts.places = openfiles.Current().Contexts()
 	e.own = map[string]*ownSlots{}
 	e.slotProcesses = max(openfiles.Current().SlotProcesses(), cfg.Slots)
 	cfg.Dir.OnFull(e.closeIdle)

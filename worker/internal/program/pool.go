@@ -78,30 +78,24 @@ func (e *Executor) takeIdle(id identity) *process {
 	return nil
 }
 
-// putIdle adds a process to the pool. If the pool is full, the process that has waited longest ends.
+// putIdle adds a process to the pool. If the pool is full, another process ends.
 func (e *Executor) putIdle(p *process) {
 	p.idleSince = time.Now()
 	e.idle = append(e.idle, p)
 	surplus := e.surplus(p)
 	e.dropIdle(func(p *process) bool { return e.Closing() || p == surplus })
+	e.limitIdle()
 	e.limitRooms()
 	e.freeBookedMemory()
 }
 
-// surplus returns the process that must leave the pool for the newest one, or nil.
+// surplus returns the process that must leave the pool because too many are like the newest one, or nil.
 func (e *Executor) surplus(newest *process) *process {
-	places := IdlePerSlot * e.cfg.Slots
-	left := places
+	left := IdlePerSlot * e.cfg.Slots
 	if newest.receiver != nil {
 		left = perReceiver
 	}
-	var oldest *process
-	ordinary := 0 // trimIdle limits the others
 	for _, p := range slices.Backward(e.idle) {
-		if !p.inOwnSlot {
-			oldest = p
-			ordinary++
-		}
 		isAlike := p.identity.namespace == newest.identity.namespace && p.identity.receiver == newest.identity.receiver
 		if !isAlike || p.identity.isShared() {
 			continue
@@ -110,9 +104,6 @@ func (e *Executor) surplus(newest *process) *process {
 			return p
 		}
 		left--
-	}
-	if ordinary > places+e.receivers {
-		return oldest
 	}
 	return nil
 }
@@ -136,6 +127,7 @@ func (e *Executor) freeBookedMemory() {
 	if !e.MemoryIsBooked() {
 		return
 	}
+	e.limitIdle()
 	free := e.Agent.FreeMemory()
 	e.dropIdle(func(p *process) bool {
 		held := max(p.meter.Resident()-idleBytes, 0)

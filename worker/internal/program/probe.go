@@ -91,7 +91,7 @@ func (c probed) noteWait() {
 	x.use.waits, x.use.cpu = true, c.cpu
 	s.computing--
 	s.trusted[x.request.Call] = trustedCalls
-	s.peak = max(s.peak, c.resident)
+	x.use.measure(c.resident)
 }
 
 // isAsleep reports whether the process waits for something else than the worker or a processor. Any goroutine can call it.

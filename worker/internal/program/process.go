@@ -43,6 +43,7 @@ type process struct {
 	meter   *subprocess.Meter
 
 	ready       bool              // it has sent its first frame
+	canYield    bool              // its runtime knows Request.YieldAfter
 	death       *subprocess.Death // nil while it lives
 	killed      bool              // a signal that the worker has not sent has ended it
 	killsBefore uint64            // result of confine.MemoryKills at its start
@@ -57,7 +58,7 @@ type process struct {
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config
-	isOneOfMany bool                  // it has started in a slot of its deployment, and can have no child that writes while it rests
+	isOneOfMany bool                  // it calls methods, and can have no child that writes while it rests
 	stopWatch   func()                // nil while it does not
 	hiddenAt    time.Time             // when watch has last measured the deleted files
 	exceeded    atomic.Pointer[error] // the program has written too much, and was killed
@@ -86,7 +87,7 @@ func (x *execution) start(p *process) (err error) {
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
 		ExactReplies: true, ReadsWhole: true, Memory: x.memory}
-	p.isOneOfMany = x.attempt.Pooled && x.cfg.Plain == nil
+	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,

@@ -14,7 +14,8 @@ import (
 // Only as many calls of the deployment compute at once as the worker has ordinary slots. A call counts as computing until a
 // probe finds its process asleep (probe.go). So quick calls stay in a few warm processes, however many slots they have.
 //
-// Each call also needs memory and open files. The first call of a deployment can always start, as in an ordinary slot.
+// Each call also needs open files, and as much memory as the recent calls of its method.
+// The first call of a deployment can always start, as in an ordinary slot.
 
 const (
 	// leastCallBytes is the least memory with which a call counts.
@@ -36,27 +37,54 @@ type ownSlots struct {
 	trusted   map[string]int // by method, see trustedCalls
 	refused   bool           // a call has not started since the last probe, because others compute
 
-	peak, earlierPeak int64 // memory of a call since peakSince, and in the peakTime before
-	peakSince         time.Time
-	warned            bool // of a shortage, since peakSince
+	peaks     map[string]*peak // by method
+	peakSince time.Time
+	shortage  shortage
 }
+
+// peak is the most memory that a call of a method has needed, in bytes.
+type peak struct {
+	recent  int64 // since ownSlots.peakSince
+	earlier int64 // in the peakTime before
+}
+
+// callBytes returns the memory that the worker expects for a call of the method. p can be nil.
+func (p *peak) callBytes() int64 {
+	if p == nil {
+		return leastCallBytes
+	}
+	return max(p.recent, p.earlier, leastCallBytes)
+}
+
+func (p *peak) raise(bytes int64) { p.recent = max(p.recent, bytes) }
 
 // slotUse is the part of an execution that only a call in the slots of a deployment has. The agent's lock guards it.
 type slotUse struct {
 	slots *ownSlots // nil for other attempts, and after the end
 	waits bool
 	cpu   time.Duration // of its process, when it was last seen to wait
+
+	peak      *peak // of its method
+	resident  int64 // memory of its process, when it was last seen
+	inherited int64 // the part of it that earlier calls have left
 }
 
-// callBytes returns the memory with which each call counts.
-func (s *ownSlots) callBytes() int64 { return max(s.peak, s.earlierPeak, leastCallBytes) }
+// bytes returns the memory with which a running call counts.
+func (u *slotUse) bytes() int64 { return max(u.peak.callBytes(), u.resident) }
+
+// measure records the memory of the call's process. A small call can get a process that still has the
+// garbage of a large one, so only the growth counts for its method.
+func (u *slotUse) measure(resident int64) {
+	u.resident = resident
+	u.peak.raise(resident - u.inherited)
+}
 
 // prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call must wait.
 func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 	name, method := a.Assign.Deployment, a.Work.Call
 	s := e.own[a.Assign.Pool]
 	if s == nil {
-		s = &ownSlots{trusted: map[string]int{}, peakSince: time.Now()}
+		s = &ownSlots{trusted: map[string]int{}, peaks: map[string]*peak{}, peakSince: time.Now()}
 		e.own[a.Assign.Pool] = s
 	}
 	isWarm := func(p *process) bool { return p.identity.isShared() && p.identity.deployment == name }
@@ -66,13 +94,16 @@ func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 		e.planProbe()
 		return nil
 	}
-	if len(s.calls) > 0 && !e.holdsAnother(name, s) {
+	if len(s.calls) > 0 && !e.holdsAnother(name, method, s) {
 		return nil
 	}
 	if isTrusted {
 		s.trusted[method]--
 	}
-	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted}}
+	if s.peaks[method] == nil {
+		s.peaks[method] = &peak{}
+	}
+	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted, peak: s.peaks[method]}}
 }
 
 // spareRoom returns the number of processes and the memory that the calls in the slots of all deployments leave.
@@ -81,26 +112,22 @@ func (e *Executor) spareRoom() (processes int, bytes int64) {
 	var used int64
 	for _, s := range e.own {
 		calls += len(s.calls)
-		used += int64(len(s.calls)) * s.callBytes()
+		for _, x := range s.calls {
+			used += x.use.bytes()
+		}
 	}
 	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.RoomBytes, used)/memoryPart - used
 }
 
-// holdsAnother reports whether the worker has the memory and the files for one more call, and warns if it has not.
-func (e *Executor) holdsAnother(name string, s *ownSlots) bool {
-	var remedy string
-	switch processes, bytes := e.spareRoom(); {
-	case bytes < s.callBytes():
-		remedy = "give it more memory, or add workers"
-	case processes <= 0:
-		remedy = "raise ulimit -n, or add workers"
-	default:
+// holdsAnother reports whether the worker has the memory and the files for one more call of a method.
+// Otherwise it records the shortage.
+func (e *Executor) holdsAnother(name, method string, s *ownSlots) bool {
+	processes, bytes := e.spareRoom()
+	lacksMemory := bytes < s.peaks[method].callBytes()
+	if !lacksMemory && processes > 0 {
 		return true
 	}
-	if !s.warned {
-		s.warned = true
-		e.Log.Warn("this worker cannot fill the slots of a deployment: "+remedy, "deployment", name, "calls", len(s.calls), "call_bytes", s.callBytes())
-	}
+	s.shortage.refuse(name, method, lacksMemory)
 	return false
 }
 
@@ -116,6 +143,9 @@ func (x *execution) takeSlot() {
 		x.trimIdle()
 	} else {
 		x.use.cpu = x.process.cpu
+		x.use.resident = x.process.meter.Resident()
+		x.use.inherited = max(x.use.resident-x.process.meter.Fresh.Resident, 0)
+		x.process.sample.Memory = x.use.resident // the last sample belongs to an earlier call
 	}
 	if !x.use.waits {
 		s.computing++
@@ -130,7 +160,7 @@ func (x *execution) leaveSlot() {
 	}
 	i := slices.Index(s.calls, x)
 	s.calls = slices.Delete(s.calls, i, i+1)
-	s.peak = max(s.peak, x.attempt.Usage.GetPeakMemory())
+	x.use.peak.raise(max(x.attempt.Usage.GetPeakMemory(), leastCallBytes))
 	if !x.use.waits {
 		s.computing--
 	}
@@ -168,13 +198,27 @@ func (e *Executor) reviewSlots(now time.Time) {
 		if now.Sub(s.peakSince) < peakTime {
 			continue
 		}
-		if len(s.calls) == 0 && s.peak == 0 {
+		s.agePeaks()
+		s.peakSince = now
+		if len(s.peaks) == 0 {
 			delete(e.own, name)
 		}
-		s.earlierPeak, s.peak = s.peak, 0
-		s.peakSince, s.warned = now, false
 	}
 	e.trimIdle()
+	e.reportShortages(now)
+}
+
+// agePeaks begins the next peakTime, and forgets the methods that have had no call in the last one.
+func (s *ownSlots) agePeaks() {
+	for _, x := range s.calls {
+		x.use.peak.raise(leastCallBytes)
+	}
+	for method, p := range s.peaks {
+		if p.recent == 0 {
+			delete(s.peaks, method)
+		}
+		p.earlier, p.recent = p.recent, 0
+	}
 }
 
 // review notes the last sample of a call. A call that has woken up counts as computing again.
@@ -184,7 +228,9 @@ func (x *execution) review() {
 	if p == nil {
 		return
 	}
-	s.peak = max(s.peak, p.sample.Memory)
+	if p.sample.Memory > 0 { // a new process has no sample yet
+		x.use.measure(p.sample.Memory)
+	}
 	if x.use.waits && p.sample.CPU-x.use.cpu > awakeCPU {
 		x.use.waits = false
 		s.computing++

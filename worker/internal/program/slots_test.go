@@ -65,10 +65,22 @@ func TestWaitingCallsStayWithinTheMemory(t *testing.T) {
 	m := startBoxes(t, (*gobuild.Package).Build)
 	m.assignInSlots("Box.SleepOn", 2*fitting)
 	m.awaitRunning(fitting)
-	time.Sleep(time.Second) // in which no further call may start
+	told := m.await(func(in *api.FromWorker) bool { return len(in.Use.GetShortages()) > 0 }).Use.Shortages[0]
+	if told.Deployment != "t*" || told.Method != "Box.SleepOn" || told.CallBytes < 150<<20 {
+		t.Errorf("the shortage is %v", told)
+	}
 	if got := m.running(); got != fitting {
 		t.Errorf("%d calls run, want %d", got, fitting)
 	}
+}
+
+func TestLargeCallLeavesTheSlotsToOtherMethods(t *testing.T) {
+	const calls = 10
+	m := startBoxes(t, (*gobuild.Package).Build)
+	m.assignInSlots("Box.Litter", 1)
+	m.success()
+	m.assignInSlots("Box.Sleep", calls) // the first one gets the process with the garbage
+	m.awaitRunning(calls)
 }
 
 func TestFullSlotsStopNoOtherDeployment(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts"
+	"farm/internal/taskopts/batches"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
@@ -45,6 +46,9 @@ func (r *Attempt) AddSubtasks(c *api.Complete, subtasks []*api.Submit) *outcome.
 func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	if f != nil { // the last words often have the cause
 		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
+	}
+	if started := len(c.Outcome.Results); started > 0 && batches.YieldAfter(r.Assign, r.Work) > 0 {
+		c.Unstarted = uint32(max(len(r.Work.Inputs)-started, 0))
 	}
 	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
 	if budget, n := r.base.Budget, r.Reserved; n > 0 {

@@ -33,6 +33,9 @@ const (
 	IdlePrograms = 2
 	// MaxReceivers is the greatest result of Limit.Receivers.
 	MaxReceivers = 64
+	// maxContexts is the greatest result of Limit.Contexts, and contextsAbove the highest limit that permits none.
+	maxContexts   = 1024
+	contextsAbove = 4096
 	// maxSlotProcesses is the greatest result of Limit.SlotProcesses. Each needs up to two threads of the worker, and Go permits 10,000.
 	maxSlotProcesses = 2048
 	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.
@@ -68,6 +71,10 @@ func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 // files are a sixty-fourth of the limit.
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
+// Contexts returns the number of waiting processes with a namespace beyond Receivers, for a worker with
+// spare memory. Their files are at most a sixth of the limit, and Grant sets them aside.
+func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(6*PerProgram), maxContexts) }
+
 // SlotProcesses returns the number of processes for the slots of all deployments. Their open files count against the node's
 // own part, as with Receivers. They take at most a sixteenth of the limit, so a low limit permits very few processes.
 func (l Limit) SlotProcesses() int { return (l - 2*Least).share(16*PerProgram, maxSlotProcesses) }
@@ -93,6 +100,7 @@ func (l Limit) Grant(want Needs, segments int) Needs {
 	n, perSlot := Needs{Sandboxed: want.Sandboxed}, 0
 	if want.Sandboxed {
 		perSlot = perSandboxedSlot
+		free = max(leastFree, free-l.Contexts()*PerProgram)
 	}
 	// Further processes only save time, so they leave more for clients than slots do.
 	n.Slots = min(want.Slots, free*2/3/(filesPerProcess+perSlot))

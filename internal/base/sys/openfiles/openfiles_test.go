@@ -16,7 +16,7 @@ func TestAllUsesFitIntoTheLimit(t *testing.T) {
 		n := l.Grant(want, segments)
 		used, leastSlots := segments+l.Web()+l.Strangers()+l.Peers()+n.Connections+n.Processes*filesPerProcess, 16
 		if want.Sandboxed {
-			used, leastSlots = used+n.Slots*perSandboxedSlot, 2
+			used, leastSlots = used+n.Slots*perSandboxedSlot+l.Contexts()*PerProgram, 2
 		}
 		if used+leastOwn > int(l) && int(l) >= Least+2*segments {
 			t.Fatalf("%+v uses %d of %d files", n, used, l)
@@ -36,6 +36,15 @@ func TestGrantsForEightSlots(t *testing.T) {
 		16384: {13_248, 8, 32, false}, 20_000: {15_000, 8, 32, false}} {
 		if got := l.Grant(Needs{15_000, 8, ProcessesFor(8), false}, 0); got != want {
 			t.Errorf("%d: %+v, want %+v", l, got, want)
+		}
+	}
+}
+
+// The reference of workers has these figures.
+func TestProcessesForNamespaces(t *testing.T) {
+	for l, want := range map[Limit]int{1024: 2, 4096: 8, 20_000: 370, 65_536: 1088} {
+		if got := l.Receivers() + l.Contexts(); got != want {
+			t.Errorf("%d: %d, want %d", l, got, want)
 		}
 	}
 }

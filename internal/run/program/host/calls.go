@@ -111,7 +111,8 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	}
 	s.enterFolder(req)
 	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))
-	task, announced, size, dirty := &Task{Request: req}, time.Now(), 0, false
+	task, began, size, dirty := &Task{Request: req}, time.Now(), 0, false
+	var passed, announced time.Duration // from began to the end of the last call, and to the last restart of the timeout
 	current.Store(task)
 	for i, input := range inputs {
 		worker.callMu.Lock()
@@ -119,20 +120,28 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		task.abandon = s.abandoner(resp)
 		if dirty {
 			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
-			s.folders, announced = takeSnapshot(), time.Now()
-		} else if i > 0 && time.Since(announced) >= inputInterval {
+			s.folders, announced = takeSnapshot(), time.Since(began)
+		} else if passed-announced >= inputInterval {
 			worker.send(protocol.FrameNextInput, emptyBody)
-			announced = time.Now()
+			announced = passed
 		}
 		worker.callMu.Unlock()
 		r := c.call(input)
-		last := i == len(inputs)-1
+		passed = time.Since(began)
+		yields := req.YieldAfter > 0 && passed >= req.YieldAfter
+		last := i == len(inputs)-1 || yields
 		dirty = s.checkFolder(task, last)
 		resp.Results = append(resp.Results, r)
 		size += len(r.JSON) + len(r.Encoded) + len(r.Error) + len(r.Missing)
 		resp.Spent = size > protocol.MaxResults || s.leftBehind(dirty, last)
 		if resp.Spent {
 			return
+		}
+		if yields {
+			break
+		}
+		if !onlyComputes { // the checks may have waited for goroutines, which must not shorten the next timeout
+			passed = time.Since(began)
 		}
 	}
 	resp.Tidy, resp.Lingering = !dirty, s.goroutines.lingering

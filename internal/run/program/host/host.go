@@ -102,7 +102,9 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		return wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
+		const canYield = true
+		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
+		return wire.AppendBool(b, canYield)
 	})
 }
 

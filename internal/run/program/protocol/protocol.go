@@ -11,13 +11,14 @@ package protocol
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// and then another true if it knows Method.Object.
+// then another true if it knows Method.Object, and a third if it knows Request.YieldAfter.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -158,6 +159,9 @@ type Request struct {
 	Strict  bool     // refuse JSON with fields that a type lacks
 	Folder  FolderState
 	Method  *Method // nil unless the task has a namespace
+
+	// YieldAfter is the time after which the process starts no further input; 0: it runs all.
+	YieldAfter time.Duration
 }
 
 // Append appends the body of the frame.
@@ -173,8 +177,15 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
-	return r.Method.appendTies(b)
+	b = r.Method.appendTies(b)
+	if r.YieldAfter > 0 {
+		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
+	}
+	return b
 }
+
+// yieldMark begins Request.YieldAfter.
+const yieldMark = 12
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
 const encodedMark = 2
@@ -225,6 +236,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.readEncoded(in)
 	r.Method.readObject(in)
 	r.Method.readTies(in)
+	if skipMark(in, yieldMark) {
+		r.YieldAfter = time.Duration(in.Int())
+	}
 	return r, in.Err()
 }
 
@@ -236,8 +250,8 @@ type Result struct {
 	Error   string
 }
 
-// Response has the results of the first inputs of a request. If there are further inputs, Spent is set, and the
-// worker gives them to another process.
+// Response has the results of the first inputs of a request. If there are further inputs, the process has
+// yielded, or Spent is set and the worker gives them to another process.
 type Response struct {
 	Number    uint64 // as in the request
 	Refusal   string // reason why the program cannot run the request at all

@@ -189,6 +189,7 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 		m.warn(finding.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
 	}
 	msg.Work.Divisible = true
+	msg.Work.Automatic = m.Chunk == 0 && len(inputs) > 1
 	msg.Reuse = m.Reuse
 	return msg, nil
 }

@@ -37,7 +37,8 @@ type mapTask struct {
 	n       int
 	size    int
 	inputs  []json.RawMessage // only with Map.KeepInputs
-	counted bool              // its inputs count as done: they are the rest of a divided task
+	isRest  bool              // it has the later inputs of a divided task
+	counted bool              // all its inputs count as done
 	acked   chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
 	done    chan mapTaskEnd
 	call    *conn.Call // call that waits for the result; nil before it is made
@@ -123,7 +124,7 @@ func (w *window) leaveCurrent(ctx context.Context, position uint64) error {
 	case n > task.n:
 		return fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", conn.ErrConflict, task.id, n, task.n)
 	case n < task.n: // farm has divided the task, and the next part has the following input
-		rest := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], counted: true, done: task.done}
+		rest := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], isRest: true, counted: task.counted, done: task.done}
 		w.awaited = slices.Insert(w.awaited, 0, rest)
 		return w.requestResult(ctx, rest)
 	}
@@ -160,11 +161,24 @@ func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 			task.done <- mapTaskEnd{nil, err}
 			return
 		}
-		if !task.counted {
-			w.progress.completed.Add(int64(task.n))
+		w.countDone(task, len(r.GetTask().GetResults()))
+		if !task.isRest {
 			w.noteArrival(r.GetTask(), task.n)
 		}
 		task.done <- mapTaskEnd{r.GetTask(), nil}
+	}
+}
+
+// countDone adds an ended task to the progress. The later inputs of a divided task can still take
+// hours, so they count when their own tasks end. Without results, the size of the task is unknown.
+func (w *window) countDone(task *mapTask, results int) {
+	switch {
+	case task.counted:
+	case results > 0 && results < task.n:
+		w.progress.completed.Add(int64(results))
+	default:
+		w.progress.completed.Add(int64(task.n))
+		task.counted = true
 	}
 }
 

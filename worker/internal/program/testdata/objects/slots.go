@@ -15,6 +15,9 @@ func (b *Box) Compute() int {
 	return os.Getpid()
 }
 
+// Litter leaves 200 MiB of garbage.
+func (b *Box) Litter() { runtime.KeepAlive(bytes.Repeat([]byte{1}, 200<<20)) }
+
 // SleepOn holds 150 MiB while it sleeps.
 func (b *Box) SleepOn() {
 	held := bytes.Repeat([]byte{1}, 150<<20)

@@ -1,0 +1,68 @@
+package apiconv
+
+import (
+	"farm/api"
+	"farm/internal/taskopts/batches"
+	"farm/scheduler"
+)
+
+// A job should have tasksPerSlot unfinished tasks for each slot after a yield. A job that already
+// has them keeps all slots busy, and more tasks would only cost memory. Its unstarted inputs become
+// leastYielded tasks, which can yield again.
+const (
+	tasksPerSlot = 4
+	leastYielded = 4
+)
+
+// addYieldedParts completes the Yield of a report, and leaves only the started inputs in the batch.
+// An invalid Yield gets no parts, so that the scheduler discards the attempt.
+func addYieldedParts(s *scheduler.State, j *scheduler.Job, work *api.Work, y *scheduler.Yield) {
+	inputs := len(work.Inputs)
+	if j == nil || uint64(y.Unstarted) >= uint64(inputs) {
+		return
+	}
+	started := inputs - int(y.Unstarted)
+	y.Hurries = !work.Yielded
+	work.Yielded = true
+	keep := batches.Cut(work)
+	bounds := yieldBounds(started, inputs, min(missingTasks(s, j), mostParts(work)-1))
+	for i, from := range bounds[:len(bounds)-1] {
+		keep(from, bounds[i+1])
+		part, err := partOf(j.ID, work)
+		if err != nil {
+			y.Parts = nil
+			break
+		}
+		y.Parts = append(y.Parts, part)
+		work.DividedAfter = 0 // the other parts are new tasks
+	}
+	keep(0, started)
+}
+
+// missingTasks returns the number of tasks that the unstarted inputs of a batch should become.
+func missingTasks(s *scheduler.State, j *scheduler.Job) int {
+	slots := 0
+	for _, w := range s.Workers() {
+		slots += int(w.Slots)
+	}
+	unfinished := int(j.Total - j.Succeeded - j.Failed)
+	return max(tasksPerSlot*slots-unfinished, leastYielded)
+}
+
+// yieldBounds is like partBounds for a batch that has yielded, and gets at most so many new tasks.
+//
+// Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half of
+// the new tasks get one input each, and the others share the remaining inputs evenly.
+func yieldBounds(started, inputs, tasks int) []int {
+	tasks = min(tasks, inputs-started)
+	singles := tasks / 2
+	bounds := []int{0}
+	for i := range singles {
+		bounds = append(bounds, started+i)
+	}
+	from, even := started+singles, tasks-singles
+	for i := range even + 1 {
+		bounds = append(bounds, from+i*(inputs-from)/even)
+	}
+	return bounds
+}

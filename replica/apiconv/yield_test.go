@@ -1,0 +1,148 @@
+package apiconv
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"farm/api"
+	"farm/internal/dev/seeds"
+	"farm/internal/taskopts/batches"
+	"farm/internal/work/feature"
+	"farm/scheduler"
+)
+
+// newSlowJob returns a job in which a third of the inputs make their batch yield.
+func newSlowJob(t *testing.T, seed uint64) *jobWorld {
+	w := newJobWorld(t, seed, feature.Yields.Level())
+	w.slow = map[uint64]bool{}
+	for n := range w.inputs {
+		w.slow[n] = w.rnd.IntN(3) == 0
+	}
+	return w
+}
+
+// submitAll submits so many inputs as the only batch of the job. None of them fails.
+func (w *jobWorld) submitAll(inputs uint64, retries uint32) *api.Work {
+	w.inputs, w.sent, w.bad, w.fatal = inputs, inputs, nil, nil
+	work := &api.Work{Divisible: true, Automatic: true}
+	for n := range inputs {
+		work.Inputs = append(work.Inputs, fmt.Append(nil, n))
+	}
+	c, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Work: work, Retries: retries})
+	AddMapSpan(w.State, c, work)
+	w.do(c)
+	return work
+}
+
+func TestYieldRunsEachInputOnce(t *testing.T) {
+	for seed := range seeds.Range(30, 300) {
+		w := newSlowJob(t, seed)
+		w.fatal = nil
+		w.finish()
+		var want []uint64
+		for n := range w.inputs {
+			if w.runs[n] != 1 {
+				t.Fatalf("seed %d: input %d has run %d times", seed, n, w.runs[n])
+			}
+			if !w.bad[n] {
+				want = append(want, n)
+			}
+		}
+		if !w.ordered {
+			slices.Sort(w.folded)
+		}
+		failed := map[uint64]bool{}
+		for _, f := range jobFailures(w.State, &api.ListFailures{Job: "j"}).Failures {
+			failed[f.Position] = true
+		}
+		if !slices.Equal(w.folded, want) || !maps.Equal(failed, w.bad) || w.Job("j").Finished == 0 {
+			t.Fatalf("seed %d: folded %v, want %v; failed %v, want %v", seed, w.folded, want, failed, w.bad)
+		}
+	}
+}
+
+func TestYieldsAmongKillsCancellationsAndRetries(t *testing.T) {
+	for seed := range seeds.Range(60, 600) {
+		w := newSlowJob(t, seed)
+		w.play(w.rnd.IntN(150))
+		w.bad, w.fatal = nil, nil
+		for _, resume := range []bool{true, true, false} {
+			w.retry(resume)
+			w.finish()
+		}
+		distinct := slices.Compact(slices.Sorted(slices.Values(w.folded)))
+		if j := Job(w.Job("j")); j.State != "succeeded" || len(distinct) != int(w.inputs) {
+			t.Fatalf("seed %d: folded %v in %v", seed, w.folded, j)
+		}
+		good := slices.DeleteFunc(w.folded, func(n uint64) bool { return w.failed[n] })
+		if w.ordered && !slices.IsSorted(good) {
+			t.Fatalf("seed %d: folded in the order %v", seed, good)
+		}
+	}
+}
+
+func TestYieldGivesNeighboursToIdleSlots(t *testing.T) {
+	w := newSlowJob(t, 1)
+	asked := w.submitAll(batches.Large, 0)
+	w.slow = map[uint64]bool{1000: true, 2000: true, 2100: true}
+	w.work()
+	for _, id := range []string{"j.1001", "j.1002", "j.1003"} {
+		if x := w.Task(id); x == nil || x.State != scheduler.Running || x.InputSpan().Count != 1 {
+			t.Fatalf("%s is %+v", id, x)
+		}
+	}
+	if kept, _ := Work(w.Task("j.0")); len(kept.Inputs) != 1001 || !sameInputs(kept, asked) {
+		t.Errorf("the task has kept %d inputs, or its submission cannot be repeated", len(kept.Inputs))
+	}
+	w.load()
+	w.finish()
+	if got := w.Task("j.2101").Priority; got != 1 || Job(w.Job("j")).State != "succeeded" {
+		t.Errorf("the priority is %d after three yields in %v", got, Job(w.Job("j")))
+	}
+}
+
+// The attempt counts for the code of that input, as in a task of its own.
+func TestYieldAfterAFailedInputUsesItsRetry(t *testing.T) {
+	w := newSlowJob(t, 1)
+	w.submitAll(3, 1)
+	w.slow, w.bad = map[uint64]bool{0: true}, map[uint64]bool{0: true}
+	w.work()
+	x := w.Task("j.0")
+	kept, _ := Work(x)
+	if x.State.Final() || x.Failures != 1 || len(kept.Inputs) != 1 || kept.DividedAfter != 0 || w.Task("j.1").Failures != 0 {
+		t.Errorf("the task is %+v with %v", x, kept)
+	}
+}
+
+func TestImpossibleYieldLosesNoInput(t *testing.T) {
+	obstacle, _ := Submit(&api.Submit{Id: "j.1", Work: &api.Work{Source: "1"}})
+	level := feature.Yields.Level()
+	for name, c := range map[string]struct {
+		level            uint64
+		unstarted        uint32
+		before, subtasks []*scheduler.Submit
+	}{
+		"an earlier level":    {level: level - 1, unstarted: 2},
+		"no started input":    {level: level, unstarted: 3},
+		"a taken ID":          {level: level, unstarted: 2, before: []*scheduler.Submit{obstacle}},
+		"the ID of a subtask": {level: level, unstarted: 2, subtasks: []*scheduler.Submit{obstacle}},
+	} {
+		w := newJobWorld(t, 1, c.level)
+		w.submitAll(3, 0)
+		for _, s := range c.before {
+			w.do(s)
+		}
+		report := &scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Success,
+			InputsDone: 1, Submits: c.subtasks, Yield: &scheduler.Yield{Unstarted: c.unstarted}}
+		AddParts(w.State, report)
+		w.do(report)
+		if x := w.Task("j.0"); x.Attempt != 2 || x.Failures > 0 || x.InputSpan().Count != 3 || w.Job("j").Done > 0 {
+			t.Errorf("%s: the task is %+v", name, x)
+		}
+		if c.level < level && report.Yield != nil {
+			t.Errorf("%s: older nodes cannot read the report", name)
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package program
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Without a deployment, each namespace has a process of its own. Programs rely on that: a method may
+// keep an index of its fields in a package-level variable. The start of a process costs ten times as
+// much as a call, so a worker keeps hundreds of them, as far as it has the open files and the memory.
+//
+// The caller of each function in this file must hold the agent's lock.
+
+const (
+	// contextsPart divides the unbooked memory of the worker to give the size up to which the pool
+	// uses contexts.places.
+	contextsPart = 4
+	// maxDisplaced limits contexts.displaced.
+	maxDisplaced = 10_000
+	// crowdedPause is the least time between two calls that get crowdedWarning.
+	crowdedPause = 10 * time.Minute
+
+	crowdedWarning = "warning: this worker cannot keep a process for each namespace, so calls are slow; " +
+		`with "farm deploy" small namespaces share processes, or give the worker more memory and a higher ulimit -n`
+)
+
+// contexts is the state for the processes of namespaces without a deployment.
+type contexts struct {
+	places    int             // in the pool, beyond those that need no spare memory
+	displaced map[string]bool // namespaces in use that have lost their process to others
+	warnedAt  time.Time
+}
+
+// limitIdle ends waiting processes of the ordinary slots until the others fit into the pool.
+func (e *Executor) limitIdle() {
+	for e.isCrowded() {
+		victim := e.chooseVictim()
+		e.dropIdle(func(p *process) bool { return p == victim })
+	}
+}
+
+// isCrowded reports whether the processes of the ordinary slots exceed the pool. trimIdle limits the others.
+func (e *Executor) isCrowded() bool {
+	assured := IdlePerSlot*e.cfg.Slots + e.receivers
+	if len(e.idle) <= assured {
+		return false
+	}
+	var count int
+	var bytes int64
+	for _, p := range e.idle {
+		if !p.inOwnSlot {
+			count++
+			bytes += p.meter.Resident()
+		}
+	}
+	spare := e.Agent.PoolMemory(e.cfg.Limits.RoomBytes, 0) / contextsPart
+	return count > assured+e.contexts.places || count > assured && bytes > spare
+}
+
+// chooseVictim returns the process that leaves a crowded pool.
+//
+// That is usually the one that has waited longest. But a step calls its namespaces in turn, so the next
+// call needs exactly that process: with 101 namespaces and 100 places, every call would start a
+// process. If the oldest process is still in use, a random small namespace therefore loses its own.
+func (e *Executor) chooseVictim() *process {
+	oldest := e.idle[slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })]
+	if !oldest.hasSmallContext() || time.Since(oldest.idleSince) > IdleTime {
+		return oldest
+	}
+	small := slices.DeleteFunc(slices.Clone(e.idle), func(p *process) bool { return !p.hasSmallContext() })
+	victim := small[rand.IntN(len(small))]
+	e.contexts.displace(victim.identity.namespace)
+	return victim
+}
+
+// hasSmallContext reports whether a waiting process has a namespace that would share it after a deployment.
+func (p *process) hasSmallContext() bool {
+	return p.receiver != nil && p.identity.deployment == "" && p.receiver.namespace.ItemBytes <= maxSharedBytes
+}
+
+func (c *contexts) displace(namespace string) {
+	if c.displaced == nil || len(c.displaced) >= maxDisplaced {
+		c.displaced = map[string]bool{}
+	}
+	c.displaced[namespace] = true
+}
+
+// warns reports whether a call that must start a process for its namespace gets crowdedWarning.
+func (c *contexts) warns(namespace string) bool {
+	wasDisplaced := c.displaced[namespace]
+	delete(c.displaced, namespace)
+	if !wasDisplaced || time.Since(c.warnedAt) < crowdedPause {
+		return false
+	}
+	c.warnedAt = time.Now()
+	return true
+}

@@ -1,0 +1,8 @@
+package program
+
+// SetPlaces replaces the sizes of the pool that follow from the limit of open files, and the memory of the worker.
+func (e *Executor) SetPlaces(receivers, contexts int, memory int64) {
+	e.Agent.Lock()
+	defer e.Agent.Unlock()
+	e.receivers, e.contexts.places, e.cfg.Limits.RoomBytes = receivers, contexts, memory
+}
