@@ -390,6 +390,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.followSharedReport(k, x, b)
 		} else if x.Status == scheduler.Success {
 			c.addChildren(c.tasks[x.Task])
+			c.followBatch(k, x)
 		} else if x.Status == scheduler.Failure {
 			c.addFailure(c.tasks[x.Task])
 		} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {

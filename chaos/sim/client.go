@@ -51,7 +51,7 @@ func (w *world) inject(e *Event) {
 	case doOpenJob:
 		w.request("open "+e.ID, func() scheduler.Command { return &scheduler.OpenJob{ID: e.ID, Fold: e.NS} })
 	case doSealJob:
-		w.request("seal "+e.ID, func() scheduler.Command { return &scheduler.SealJob{ID: e.ID, Total: uint64(e.N)} })
+		w.request("seal "+e.ID, e.sealCommand)
 	case doCancelJob:
 		w.request("cancel job "+e.ID, func() scheduler.Command { return &scheduler.CancelJob{ID: e.ID} })
 	case doLimitJob:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/replica/apiconv"
 	"farm/replica/leases"
 	"farm/scheduler"
 )
@@ -136,6 +137,9 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		c, ok := cmd.(*scheduler.Complete)
 		if ok {
 			n.uploadChunks(c)
+		}
+		if ok && c.Yield != nil {
+			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 		}
 		n.propose(cmd, func(r scheduler.Result, err error) {
 			if err != nil && !l.ended {

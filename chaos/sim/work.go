@@ -198,6 +198,8 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 			p.Require = []scheduler.Item{{Key: e.Arg}}
 		}
 		c.Kind, c.Body = scheduler.Patch, p.Encode()
+	case opBatch:
+		e.makeBatch(c)
 	case opDrop:
 		c.Kind = scheduler.Drop
 	case opDropAll:

@@ -398,6 +398,8 @@ func (k *worker) report(x *execution) attempts.Report {
 	switch {
 	case k.stopping[x.Attempt]:
 		r.Ending, r.Done = api.Ending_STOPPED, 0
+	case op == opBatch:
+		x.reportBatch(r)
 	case op == opPermanent:
 		r.Ending, r.Cause, r.Done = api.Ending_PERMANENT, "for good", 0
 	case op == opSnooze && again:

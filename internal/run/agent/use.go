@@ -33,7 +33,7 @@ func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
 	}
 }
 
-// SetShortages records the deployments whose slots the worker cannot fill. The next heartbeat tells the
+// SetShortages records the deployments whose slots the worker cannot fill, and tells the
 // leader of a change. The caller must hold the lock.
 func (g *Agent) SetShortages(list []*api.SlotShortage) {
 	isSame := func(told, is *api.SlotShortage) bool {
@@ -41,7 +41,7 @@ func (g *Agent) SetShortages(list []*api.SlotShortage) {
 	}
 	if !slices.EqualFunc(g.use.GetShortages(), list, isSame) {
 		g.use = &api.Use{Millicpus: g.use.GetMillicpus(), Memory: g.use.GetMemory(), Shortages: list}
-		g.outbox.Use(g.use)
+		g.outbox.Add(func(m *api.FromWorker) { m.Use = g.use })
 	}
 }
 
