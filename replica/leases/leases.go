@@ -276,7 +276,8 @@ type Connection struct {
 func (r *Roster) Connections() map[string]Connection {
 	out := map[string]Connection{}
 	for id, x := range r.sessions {
-		out[id] = Connection{x.brokenSince.IsZero(), x.isolation, x.link, x.usedMilliCPUs, x.usedMemory, x.use}
+		out[id] = Connection{Up: x.brokenSince.IsZero(), Isolation: x.isolation, Link: x.link,
+			MilliCPUs: x.usedMilliCPUs, Memory: x.usedMemory, use: x.use}
 	}
 	return out
 }

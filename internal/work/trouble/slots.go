@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"farm/internal/resources"
 )
 
 const (
@@ -59,8 +57,8 @@ func (f *finder) unfilledSlots() map[string]bool {
 					lack+"few open files for its slots", s.Deployment, w.Id)
 			default:
 				f.add(Slots, s.Deployment, `give that worker more "--memory", or add workers`,
-					lack+"little memory for its slots: a call of %.200q needs up to %s",
-					s.Deployment, w.Id, s.Method, resources.FormatSize(s.CallBytes))
+					lack+"little memory for its slots: a call of %.200q needs up to %d MiB",
+					s.Deployment, w.Id, s.Method, s.CallBytes>>20)
 			}
 			found[s.Deployment] = true
 		}

@@ -55,7 +55,7 @@ func (e *Executor) isCrowded() bool {
 		}
 	}
 	spare := e.Agent.PoolMemory(e.cfg.Limits.RoomBytes, 0) / contextsPart
-	return count > assured+e.contexts.places || count > assured && bytes > spare
+	return count > assured+e.contexts.places || (count > assured && bytes > spare)
 }
 
 // chooseVictim returns the process that leaves a crowded pool.
