@@ -437,6 +437,7 @@ type Call struct {
 	//	*Call_Deploy
 	//	*Call_ListDeployments
 	//	*Call_ListMethods
+	//	*Call_ReadObject
 	//	*Call_GetDeployment
 	//	*Call_RemoveDeployment
 	//	*Call_DrainWorker
@@ -989,6 +990,15 @@ func (x *Call) GetListMethods() *ListMethods {
 	return nil
 }
 
+func (x *Call) GetReadObject() *ReadObject {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ReadObject); ok {
+			return x.ReadObject
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetGetDeployment() *GetDeployment {
 	if x != nil {
 		if x, ok := x.Op.(*Call_GetDeployment); ok {
@@ -1341,6 +1351,10 @@ type Call_ListMethods struct {
 	ListMethods *ListMethods `protobuf:"bytes,124,opt,name=list_methods,json=listMethods,proto3,oneof"`
 }
 
+type Call_ReadObject struct {
+	ReadObject *ReadObject `protobuf:"bytes,128,opt,name=read_object,json=readObject,proto3,oneof"`
+}
+
 type Call_GetDeployment struct {
 	GetDeployment *GetDeployment `protobuf:"bytes,1902,opt,name=get_deployment,json=getDeployment,proto3,oneof"`
 }
@@ -1506,6 +1520,8 @@ func (*Call_Deploy) isCall_Op() {}
 func (*Call_ListDeployments) isCall_Op() {}
 
 func (*Call_ListMethods) isCall_Op() {}
+
+func (*Call_ReadObject) isCall_Op() {}
 
 func (*Call_GetDeployment) isCall_Op() {}
 
@@ -3780,6 +3796,7 @@ type Signature struct {
 	IsString      []bool                 `protobuf:"varint,3,rep,packed,name=is_string,json=isString,proto3" json:"is_string,omitempty"` // for each parameter of a call; for a variadic one it describes the elements
 	Variadic      bool                   `protobuf:"varint,4,opt,name=variadic,proto3" json:"variadic,omitempty"`
 	Nullable      []bool                 `protobuf:"varint,5,rep,packed,name=nullable,proto3" json:"nullable,omitempty"` // like is_string: whether the JSON null has a meaning for the type
+	Read          bool                   `protobuf:"varint,6,opt,name=read,proto3" json:"read,omitempty"`                // its source marks it for ReadObject
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3849,6 +3866,99 @@ func (x *Signature) GetNullable() []bool {
 	return nil
 }
 
+func (x *Signature) GetRead() bool {
+	if x != nil {
+		return x.Read
+	}
+	return false
+}
+
+// ReadObject runs a deployed method on the committed fields of an object, without a log entry. The reply is a finished Task
+// without an ID. A missing object is NOT_FOUND, and a method without Signature.read is a CONFLICT. From feature level 9.
+type ReadObject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Method        string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`    // such as Account.Balance
+	Input         []byte                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`      // JSON: the argument, or an array for several parameters; empty for none
+	Exact         bool                   `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`     // encoded takes the place of input, and the result is encoded too
+	Encoded       [][]byte               `protobuf:"bytes,5,rep,name=encoded,proto3" json:"encoded,omitempty"`  // as in Work
+	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // includes all waits; 0: 30 seconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadObject) Reset() {
+	*x = ReadObject{}
+	mi := &file_farm_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadObject) ProtoMessage() {}
+
+func (x *ReadObject) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadObject.ProtoReflect.Descriptor instead.
+func (*ReadObject) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReadObject) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ReadObject) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *ReadObject) GetInput() []byte {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *ReadObject) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *ReadObject) GetEncoded() [][]byte {
+	if x != nil {
+		return x.Encoded
+	}
+	return nil
+}
+
+func (x *ReadObject) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
 // ListMethods returns the pattern, version, type, methods and signatures of a namespace's deployment. It needs only the
 // right for that namespace. From feature level 8.
 type ListMethods struct {
@@ -3860,7 +3970,7 @@ type ListMethods struct {
 
 func (x *ListMethods) Reset() {
 	*x = ListMethods{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3982,7 @@ func (x *ListMethods) String() string {
 func (*ListMethods) ProtoMessage() {}
 
 func (x *ListMethods) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3995,7 @@ func (x *ListMethods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
 func (*ListMethods) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListMethods) GetNamespace() string {
@@ -3904,7 +4014,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +4026,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +4039,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -3957,7 +4067,7 @@ type Deploy struct {
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4079,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4092,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -4036,7 +4146,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4158,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4171,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 type GetDeployment struct {
@@ -4074,7 +4184,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4196,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4209,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -4127,7 +4237,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4249,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4262,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -4184,7 +4294,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4196,7 +4306,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4209,7 +4319,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Unique) GetKey() string {
@@ -4243,7 +4353,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4255,7 +4365,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4268,7 +4378,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListQueues) GetName() string {
@@ -4293,7 +4403,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4415,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4428,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4375,7 +4485,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4497,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4510,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4433,7 +4543,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4555,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4568,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4490,7 +4600,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4612,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4625,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Queue) GetName() string {
@@ -4627,7 +4737,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4749,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4762,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -4686,7 +4796,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4698,7 +4808,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4711,7 +4821,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Wait) GetId() string {
@@ -4737,7 +4847,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4859,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4872,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Cancel) GetId() string {
@@ -4783,7 +4893,7 @@ type Hear struct {
 
 func (x *Hear) Reset() {
 	*x = Hear{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +4905,7 @@ func (x *Hear) String() string {
 func (*Hear) ProtoMessage() {}
 
 func (x *Hear) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4918,7 @@ func (x *Hear) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hear.ProtoReflect.Descriptor instead.
 func (*Hear) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Hear) GetId() string {
@@ -4835,7 +4945,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +4957,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +4970,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Detach) GetId() string {
@@ -4881,7 +4991,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +5003,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +5016,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetTask) GetId() string {
@@ -4949,7 +5059,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4961,7 +5071,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4974,7 +5084,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -5065,7 +5175,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5077,7 +5187,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5090,7 +5200,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -5145,7 +5255,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +5267,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +5280,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetKey) GetId() string {
@@ -5268,7 +5378,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5280,7 +5390,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5293,7 +5403,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5328,7 +5438,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5450,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5463,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5387,7 +5497,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5509,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5522,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5440,7 +5550,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5562,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5575,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5498,7 +5608,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5510,7 +5620,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5523,7 +5633,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5547,7 +5657,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5669,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5682,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5616,7 +5726,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5628,7 +5738,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5641,7 +5751,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5678,7 +5788,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5690,7 +5800,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5703,7 +5813,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5741,7 +5851,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5753,7 +5863,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5766,7 +5876,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5808,7 +5918,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +5930,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +5943,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -5864,7 +5974,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5876,7 +5986,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5889,7 +5999,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Finding) GetCode() string {
@@ -5938,7 +6048,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5950,7 +6060,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5963,7 +6073,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6018,7 +6128,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6030,7 +6140,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6043,7 +6153,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6186,7 +6296,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6308,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6321,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6261,7 +6371,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6273,7 +6383,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6286,7 +6396,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FileID) GetPath() string {
@@ -6321,7 +6431,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6333,7 +6443,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6346,7 +6456,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SealJob) GetId() string {
@@ -6381,7 +6491,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6393,7 +6503,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6406,7 +6516,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetJob) GetId() string {
@@ -6449,7 +6559,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6461,7 +6571,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6474,7 +6584,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6530,7 +6640,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6542,7 +6652,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6555,7 +6665,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6584,7 +6694,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6596,7 +6706,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6609,7 +6719,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6645,7 +6755,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6767,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6780,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6734,7 +6844,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6856,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6869,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6795,7 +6905,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6807,7 +6917,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6820,7 +6930,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Receipt) GetKey() string {
@@ -6849,7 +6959,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6861,7 +6971,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6874,7 +6984,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListJobs) GetState() string {
@@ -6908,7 +7018,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6920,7 +7030,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6933,7 +7043,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -6961,7 +7071,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6973,7 +7083,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6986,7 +7096,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7014,7 +7124,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7026,7 +7136,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7039,7 +7149,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7147,7 +7257,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7159,7 +7269,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7172,7 +7282,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Task) GetId() string {
@@ -7728,7 +7838,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7740,7 +7850,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7753,7 +7863,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7811,7 +7921,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7823,7 +7933,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7836,7 +7946,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TaskError) GetKind() string {
@@ -7904,7 +8014,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7916,7 +8026,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7929,7 +8039,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8120,7 +8230,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8132,7 +8242,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8145,7 +8255,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8187,7 +8297,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8199,7 +8309,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8212,7 +8322,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8240,7 +8350,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8252,7 +8362,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8265,7 +8375,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8303,7 +8413,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8425,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8438,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Failure) GetTask() string {
@@ -8389,7 +8499,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8511,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8524,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -8470,7 +8580,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8482,7 +8592,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8495,7 +8605,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8534,7 +8644,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8546,7 +8656,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8559,7 +8669,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8643,7 +8753,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8655,7 +8765,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8668,7 +8778,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -8703,7 +8813,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8715,7 +8825,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8728,7 +8838,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -8804,7 +8914,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8816,7 +8926,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8829,7 +8939,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -8849,7 +8959,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8861,7 +8971,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8874,7 +8984,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -8905,7 +9015,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8917,7 +9027,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8930,7 +9040,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -8983,7 +9093,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8995,7 +9105,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9008,7 +9118,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 type Overview struct {
@@ -9037,7 +9147,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9159,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9172,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -9205,7 +9315,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9217,7 +9327,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9230,7 +9340,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9338,7 +9448,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9350,7 +9460,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9363,7 +9473,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -9426,7 +9536,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9438,7 +9548,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9451,7 +9561,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -9539,7 +9649,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9551,7 +9661,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9564,7 +9674,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -9621,7 +9731,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9633,7 +9743,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9646,7 +9756,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -9698,7 +9808,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9710,7 +9820,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9723,7 +9833,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -9826,7 +9936,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9838,7 +9948,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9851,7 +9961,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *GetWork) GetTask() string {
@@ -9873,7 +9983,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9885,7 +9995,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9898,7 +10008,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -9938,7 +10048,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9950,7 +10060,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9963,7 +10073,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -9982,7 +10092,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9994,7 +10104,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10007,7 +10117,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10029,7 +10139,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10041,7 +10151,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10054,7 +10164,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10096,7 +10206,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10108,7 +10218,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10121,7 +10231,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ItemChange) GetName() string {
@@ -10160,7 +10270,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10172,7 +10282,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10185,7 +10295,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10235,7 +10345,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10247,7 +10357,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10260,7 +10370,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10329,7 +10439,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10341,7 +10451,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10354,7 +10464,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10392,7 +10502,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10404,7 +10514,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10417,7 +10527,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Namespace) GetName() string {
@@ -10522,7 +10632,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10534,7 +10644,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10547,7 +10657,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -10578,7 +10688,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10590,7 +10700,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10603,7 +10713,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -10660,7 +10770,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10672,7 +10782,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10685,7 +10795,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -10715,7 +10825,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10727,7 +10837,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10740,7 +10850,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -10769,7 +10879,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10781,7 +10891,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10794,7 +10904,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -10836,7 +10946,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10848,7 +10958,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10861,7 +10971,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Declaration) GetName() string {
@@ -10950,7 +11060,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10962,7 +11072,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10975,7 +11085,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Job) GetId() string {
@@ -11363,7 +11473,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11375,7 +11485,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11388,7 +11498,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *JobWorker) GetId() string {
@@ -11446,7 +11556,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11458,7 +11568,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11471,7 +11581,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Straggler) GetJob() string {
@@ -11568,7 +11678,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +11690,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +11703,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JobWait) GetCause() string {
@@ -11663,7 +11773,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11675,7 +11785,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11688,7 +11798,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -11708,7 +11818,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11720,7 +11830,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11733,7 +11843,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -11780,7 +11890,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11792,7 +11902,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11805,7 +11915,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Status) GetLeader() string {
@@ -11968,7 +12078,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11980,7 +12090,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11993,7 +12103,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -12034,7 +12144,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12046,7 +12156,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12059,7 +12169,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -12091,7 +12201,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12103,7 +12213,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12116,7 +12226,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Problem) GetKind() string {
@@ -12173,7 +12283,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12185,7 +12295,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12198,7 +12308,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12239,7 +12349,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12251,7 +12361,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12264,7 +12374,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12317,7 +12427,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12329,7 +12439,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12342,7 +12452,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -12576,7 +12686,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12588,7 +12698,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12601,7 +12711,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -12653,7 +12763,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12665,7 +12775,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12678,7 +12788,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -12731,7 +12841,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12743,7 +12853,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12756,7 +12866,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 type FenceRequest struct {
@@ -12768,7 +12878,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12780,7 +12890,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12793,7 +12903,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -12812,7 +12922,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12824,7 +12934,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12837,7 +12947,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -12855,7 +12965,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12867,7 +12977,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12880,7 +12990,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 type TidyReply struct {
@@ -12891,7 +13001,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12903,7 +13013,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12916,7 +13026,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -12931,7 +13041,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12943,7 +13053,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12956,7 +13066,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13001,7 +13111,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13013,7 +13123,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13026,7 +13136,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13162,7 +13272,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13174,7 +13284,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13187,7 +13297,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13236,7 +13346,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13248,7 +13358,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13261,7 +13371,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13300,7 +13410,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13312,7 +13422,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13325,7 +13435,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13412,7 +13522,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13424,7 +13534,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13437,7 +13547,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Output) GetTask() string {
@@ -13488,7 +13598,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13500,7 +13610,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13513,7 +13623,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Progress) GetTask() string {
@@ -13574,7 +13684,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13586,7 +13696,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13599,7 +13709,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -13715,7 +13825,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13727,7 +13837,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13740,7 +13850,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -13828,7 +13938,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13840,7 +13950,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13853,7 +13963,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -13909,7 +14019,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13921,7 +14031,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13934,7 +14044,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -13960,7 +14070,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13972,7 +14082,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13985,7 +14095,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14010,11 +14120,12 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo     bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
-	Level    uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`       // highest feature level that a worker machine supports; 0 for other workers
-	Paced    bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`       // the worker follows Instruction.pace
-	Offers   *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`      // what the worker has; nil if it does not say
-	Lifetime int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // time from now until the worker ends; 0: no limit
+	Echo      bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level     uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`                          // highest feature level that a worker machine supports; 0 for other workers
+	Paced     bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`                          // the worker follows Instruction.pace
+	ReadSlots uint32     `protobuf:"varint,165,opt,name=read_slots,json=readSlots,proto3" json:"read_slots,omitempty"` // reads that it runs at the same time, beside its slots; 0: it takes none
+	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                         // what the worker has; nil if it does not say
+	Lifetime  int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                    // time from now until the worker ends; 0: no limit
 	// The ends of this connection as the worker sees them, or empty. They reveal a tunnel or proxy to the leader.
 	LocalAddress  string `protobuf:"bytes,610,opt,name=local_address,json=localAddress,proto3" json:"local_address,omitempty"`
 	RemoteAddress string `protobuf:"bytes,611,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
@@ -14025,7 +14136,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14037,7 +14148,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14050,7 +14161,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14130,6 +14241,13 @@ func (x *Hello) GetPaced() bool {
 	return false
 }
 
+func (x *Hello) GetReadSlots() uint32 {
+	if x != nil {
+		return x.ReadSlots
+	}
+	return 0
+}
+
 func (x *Hello) GetOffers() *Resources {
 	if x != nil {
 		return x.Offers
@@ -14177,7 +14295,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14189,7 +14307,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14202,7 +14320,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14237,7 +14355,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14367,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14380,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14287,7 +14405,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14299,7 +14417,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14312,7 +14430,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 type Location struct {
@@ -14328,7 +14446,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14340,7 +14458,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14353,7 +14471,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Location) GetCluster() string {
@@ -14401,7 +14519,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14413,7 +14531,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14426,7 +14544,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14450,7 +14568,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14462,7 +14580,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14475,7 +14593,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14504,7 +14622,8 @@ type Complete struct {
 	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Epoch   uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Base    uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"` // version of the namespace from which the attempt started
+	Base    uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"`   // version of the namespace from which the attempt started
+	Read    uint64                 `protobuf:"varint,165,opt,name=read,proto3" json:"read,omitempty"` // as in Assign. The ending INCOMPLETE then asks for the whole namespace
 	Ending  Ending                 `protobuf:"varint,5,opt,name=ending,proto3,enum=farm.v1.Ending" json:"ending,omitempty"`
 	Cause   string                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	Put     []*Item                `protobuf:"bytes,7,rep,name=put,proto3" json:"put,omitempty"`       // changed items, sorted by key
@@ -14537,7 +14656,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14549,7 +14668,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14562,7 +14681,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Complete) GetTask() string {
@@ -14589,6 +14708,13 @@ func (x *Complete) GetEpoch() uint64 {
 func (x *Complete) GetBase() uint64 {
 	if x != nil {
 		return x.Base
+	}
+	return 0
+}
+
+func (x *Complete) GetRead() uint64 {
+	if x != nil {
+		return x.Read
 	}
 	return 0
 }
@@ -14748,7 +14874,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14760,7 +14886,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14773,7 +14899,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -14830,7 +14956,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14842,7 +14968,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14855,7 +14981,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Item) GetKey() string {
@@ -14897,7 +15023,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14909,7 +15035,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14922,7 +15048,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -14956,7 +15082,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14968,7 +15094,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14981,7 +15107,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15030,7 +15156,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15042,7 +15168,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15055,7 +15181,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Executable) GetArch() string {
@@ -15083,7 +15209,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15095,7 +15221,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15108,7 +15234,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15143,7 +15269,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15155,7 +15281,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15168,7 +15294,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15204,7 +15330,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15216,7 +15342,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15229,7 +15355,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15270,7 +15396,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15282,7 +15408,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15295,7 +15421,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15323,7 +15449,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15335,7 +15461,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15348,7 +15474,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15384,7 +15510,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15396,7 +15522,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15409,7 +15535,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15450,7 +15576,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15462,7 +15588,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15475,7 +15601,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15499,6 +15625,7 @@ type Instruction struct {
 	//	*Instruction_Patience
 	//	*Instruction_Checkpoint
 	//	*Instruction_Pace
+	//	*Instruction_EndRead
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15506,7 +15633,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15518,7 +15645,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15531,7 +15658,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -15631,6 +15758,15 @@ func (x *Instruction) GetPace() *Welcome {
 	return nil
 }
 
+func (x *Instruction) GetEndRead() uint64 {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_EndRead); ok {
+			return x.EndRead
+		}
+	}
+	return 0
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -15677,6 +15813,10 @@ type Instruction_Pace struct {
 	Pace *Welcome `protobuf:"bytes,421,opt,name=pace,proto3,oneof"` // replaces the times of welcome; only for a worker with Hello.paced
 }
 
+type Instruction_EndRead struct {
+	EndRead uint64 `protobuf:"varint,165,opt,name=end_read,json=endRead,proto3,oneof"` // nobody waits for the report with this Assign.read
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -15697,6 +15837,8 @@ func (*Instruction_Checkpoint) isInstruction_Do() {}
 
 func (*Instruction_Pace) isInstruction_Do() {}
 
+func (*Instruction_EndRead) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`                                // a worker that sends nothing for this time is considered lost
@@ -15709,7 +15851,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15721,7 +15863,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15734,7 +15876,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -15766,47 +15908,50 @@ func (x *Welcome) GetDrained() bool {
 }
 
 type Assign struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                          // instead of results, encoded and result_type: as in Complete
-	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
-	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
-	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
-	MayTie             bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
-	IsRequest          bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
-	RepliesTo          *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
-	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
-	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
-	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
-	SubtaskBase        string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
-	RunAt              int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
-	Holds              []string               `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                                        // for handlers: namespaces that no other task can change before the attempt has ended
-	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
-	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
-	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
-	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
-	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
-	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
-	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
-	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
-	MayAttachArguments bool                   `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
-	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Task      string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt   uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work      []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout   int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job       string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec      *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold      bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results   [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load      *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared    *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order     uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded   [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	// Number of a read, which has no task and ends with the stream; 0 for an attempt. Its load updates a copy of the namespace
+	// that only reads use. Only for a worker with Hello.read_slots.
+	Read               uint64        `protobuf:"varint,165,opt,name=read,proto3" json:"read,omitempty"`
+	ResultType         string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult        *Manifest     `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                          // instead of results, encoded and result_type: as in Complete
+	Last               bool          `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
+	Left               int64         `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
+	After              []*Dependency `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
+	MayTie             bool          `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
+	IsRequest          bool          `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
+	RepliesTo          *RequestEnd   `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
+	Trace              string        `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
+	Now                int64         `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
+	MayWait            bool          `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
+	SubtaskBase        string        `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
+	RunAt              int64         `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
+	Holds              []string      `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                                        // for handlers: namespaces that no other task can change before the attempt has ended
+	Kind               string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
+	MayCheckpoint      bool          `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint      bool          `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
+	Resources          *Resources    `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
+	Duration           int64         `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
+	Attached           *Attachments  `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
+	By                 string        `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
+	Grants             []string      `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool          `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool          `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	MayAttachArguments bool          `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
+	MayKeepLargeFiles  bool          `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
 	// The farm has feature level 7 and no worker of an earlier release, so a stored variable can number its objects unlike a
 	// complete encoding.
 	MayRenumber bool   `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`
@@ -15825,7 +15970,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15837,7 +15982,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15850,7 +15995,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Assign) GetTask() string {
@@ -15949,6 +16094,13 @@ func (x *Assign) GetEncoded() [][]byte {
 		return x.Encoded
 	}
 	return nil
+}
+
+func (x *Assign) GetRead() uint64 {
+	if x != nil {
+		return x.Read
+	}
+	return 0
 }
 
 func (x *Assign) GetResultType() string {
@@ -16211,7 +16363,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16223,7 +16375,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16236,7 +16388,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16293,7 +16445,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16305,7 +16457,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16318,7 +16470,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16353,7 +16505,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16365,7 +16517,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16378,7 +16530,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16407,7 +16559,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16571,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16584,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16463,7 +16615,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16475,7 +16627,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16488,7 +16640,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16528,7 +16680,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16540,7 +16692,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16553,7 +16705,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16602,7 +16754,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16614,7 +16766,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16627,7 +16779,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16656,7 +16808,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16668,7 +16820,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16681,7 +16833,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16717,7 +16869,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16729,7 +16881,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16742,7 +16894,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -16779,7 +16931,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16791,7 +16943,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16804,7 +16956,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -16851,7 +17003,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16863,7 +17015,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16876,7 +17028,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Commit) GetId() string {
@@ -16919,7 +17071,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16931,7 +17083,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17096,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -16995,7 +17147,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17007,7 +17159,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17020,7 +17172,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17062,7 +17214,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17074,7 +17226,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17087,7 +17239,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17115,7 +17267,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17127,7 +17279,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17140,7 +17292,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17173,7 +17325,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17185,7 +17337,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17198,7 +17350,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17257,7 +17409,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17269,7 +17421,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17282,7 +17434,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17336,7 +17488,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17348,7 +17500,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17361,7 +17513,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 type RemoveRequest struct {
@@ -17373,7 +17525,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17385,7 +17537,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17398,7 +17550,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17419,7 +17571,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17431,7 +17583,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17444,7 +17596,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17476,7 +17628,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17488,7 +17640,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17501,7 +17653,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 type TrustReply struct {
@@ -17513,7 +17665,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17525,7 +17677,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17538,7 +17690,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17562,7 +17714,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17574,7 +17726,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17587,7 +17739,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Security) GetMode() string {
@@ -17640,7 +17792,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17652,7 +17804,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17665,7 +17817,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Token) GetId() string {
@@ -17771,7 +17923,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17783,7 +17935,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17796,7 +17948,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -17830,7 +17982,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17842,7 +17994,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17855,7 +18007,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -17874,7 +18026,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +18038,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18051,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -17918,7 +18070,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17930,7 +18082,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17943,7 +18095,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -17965,7 +18117,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17977,7 +18129,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17990,7 +18142,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18017,7 +18169,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18029,7 +18181,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18042,7 +18194,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18062,7 +18214,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18074,7 +18226,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18087,7 +18239,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18106,7 +18258,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18118,7 +18270,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18131,7 +18283,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18155,7 +18307,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18167,7 +18319,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18180,7 +18332,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18235,7 +18387,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18247,7 +18399,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18260,7 +18412,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18279,7 +18431,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18291,7 +18443,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18304,7 +18456,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18317,7 +18469,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18329,7 +18481,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18342,7 +18494,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18364,7 +18516,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18376,7 +18528,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18389,7 +18541,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18422,7 +18574,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18434,7 +18586,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18447,7 +18599,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18460,7 +18612,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18472,7 +18624,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18485,7 +18637,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -18504,7 +18656,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xde\x1d\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x97\x1e\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -18570,7 +18722,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12*\n" +
 	"\x06deploy\x18\xec\x0e \x01(\v2\x0f.farm.v1.DeployH\x00R\x06deploy\x12F\n" +
 	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x129\n" +
-	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x12@\n" +
+	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x127\n" +
+	"\vread_object\x18\x80\x01 \x01(\v2\x13.farm.v1.ReadObjectH\x00R\n" +
+	"readObject\x12@\n" +
 	"\x0eget_deployment\x18\xee\x0e \x01(\v2\x16.farm.v1.GetDeploymentH\x00R\rgetDeployment\x12I\n" +
 	"\x11remove_deployment\x18\xef\x0e \x01(\v2\x19.farm.v1.RemoveDeploymentH\x00R\x10removeDeployment\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
@@ -18804,13 +18958,22 @@ const file_farm_proto_rawDesc = "" +
 	"\x05slots\x18v \x01(\rR\x05slots\x122\n" +
 	"\n" +
 	"signatures\x18w \x03(\v2\x12.farm.v1.SignatureR\n" +
-	"signatures\"\x8c\x01\n" +
+	"signatures\"\xa0\x01\n" +
 	"\tSignature\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1b\n" +
 	"\tis_string\x18\x03 \x03(\bR\bisString\x12\x1a\n" +
 	"\bvariadic\x18\x04 \x01(\bR\bvariadic\x12\x1a\n" +
-	"\bnullable\x18\x05 \x03(\bR\bnullable\"+\n" +
+	"\bnullable\x18\x05 \x03(\bR\bnullable\x12\x12\n" +
+	"\x04read\x18\x06 \x01(\bR\x04read\"\xa2\x01\n" +
+	"\n" +
+	"ReadObject\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x14\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\x12\x18\n" +
+	"\aencoded\x18\x05 \x03(\fR\aencoded\x12\x18\n" +
+	"\atimeout\x18\x06 \x01(\x03R\atimeout\"+\n" +
 	"\vListMethods\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"G\n" +
 	"\x0eDeploymentList\x125\n" +
@@ -19758,7 +19921,7 @@ const file_farm_proto_rawDesc = "" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xdf\x03\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xff\x03\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -19771,7 +19934,9 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\tR\x03has\x12\x12\n" +
 	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
 	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x15\n" +
-	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12+\n" +
+	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12\x1e\n" +
+	"\n" +
+	"read_slots\x18\xa5\x01 \x01(\rR\treadSlots\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
 	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\x12$\n" +
 	"\rlocal_address\x18\xe2\x04 \x01(\tR\flocalAddress\x12&\n" +
@@ -19801,12 +19966,13 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x93\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xa8\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x12\n" +
-	"\x04base\x18\x04 \x01(\x04R\x04base\x12'\n" +
+	"\x04base\x18\x04 \x01(\x04R\x04base\x12\x13\n" +
+	"\x04read\x18\xa5\x01 \x01(\x04R\x04read\x12'\n" +
 	"\x06ending\x18\x05 \x01(\x0e2\x0f.farm.v1.EndingR\x06ending\x12\x14\n" +
 	"\x05cause\x18\x06 \x01(\tR\x05cause\x12\x1f\n" +
 	"\x03put\x18\a \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
@@ -19883,7 +20049,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc7\x03\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xe5\x03\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -19896,13 +20062,14 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
 	"checkpoint\x12'\n" +
-	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04paceB\x04\n" +
+	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
+	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendReadB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x89\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\x9e\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -19918,7 +20085,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04load\x18\v \x01(\v2\r.farm.v1.LoadR\x04load\x12(\n" +
 	"\x06shared\x18\x84\x02 \x01(\v2\x0f.farm.v1.SharedR\x06shared\x12\x14\n" +
 	"\x05order\x18\f \x01(\x04R\x05order\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12 \n" +
+	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12\x13\n" +
+	"\x04read\x18\xa5\x01 \x01(\x04R\x04read\x12 \n" +
 	"\vresult_type\x18\x97\x01 \x01(\tR\n" +
 	"resultType\x125\n" +
 	"\flarge_result\x18\x98\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x12\n" +
@@ -20205,7 +20373,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 213)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 214)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -20233,540 +20401,542 @@ var file_farm_proto_goTypes = []any{
 	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
 	(*Deployment)(nil),        // 24: farm.v1.Deployment
 	(*Signature)(nil),         // 25: farm.v1.Signature
-	(*ListMethods)(nil),       // 26: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 27: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 28: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 29: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 30: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 31: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 32: farm.v1.Unique
-	(*ListQueues)(nil),        // 33: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 34: farm.v1.SetQueue
-	(*Rate)(nil),              // 35: farm.v1.Rate
-	(*QueueList)(nil),         // 36: farm.v1.QueueList
-	(*Queue)(nil),             // 37: farm.v1.Queue
-	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
-	(*Wait)(nil),              // 39: farm.v1.Wait
-	(*Cancel)(nil),            // 40: farm.v1.Cancel
-	(*Hear)(nil),              // 41: farm.v1.Hear
-	(*Detach)(nil),            // 42: farm.v1.Detach
-	(*GetTask)(nil),           // 43: farm.v1.GetTask
-	(*ListTasks)(nil),         // 44: farm.v1.ListTasks
-	(*GetKey)(nil),            // 45: farm.v1.GetKey
-	(*SetKey)(nil),            // 46: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 47: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 48: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 49: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 50: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 51: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 52: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 53: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 54: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 55: farm.v1.CheckCode
-	(*Findings)(nil),          // 56: farm.v1.Findings
-	(*Finding)(nil),           // 57: farm.v1.Finding
-	(*OpenJob)(nil),           // 58: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 59: farm.v1.JobSpec
-	(*Here)(nil),              // 60: farm.v1.Here
-	(*FileID)(nil),            // 61: farm.v1.FileID
-	(*SealJob)(nil),           // 62: farm.v1.SealJob
-	(*GetJob)(nil),            // 63: farm.v1.GetJob
-	(*LimitJob)(nil),          // 64: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 65: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 66: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 67: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 68: farm.v1.JobLimits
-	(*Receipt)(nil),           // 69: farm.v1.Receipt
-	(*ListJobs)(nil),          // 70: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 71: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 72: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 73: farm.v1.StopWorker
-	(*Task)(nil),              // 74: farm.v1.Task
-	(*AttemptLog)(nil),        // 75: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 76: farm.v1.TaskError
-	(*Outcome)(nil),           // 77: farm.v1.Outcome
-	(*SlowStep)(nil),          // 78: farm.v1.SlowStep
-	(*InputError)(nil),        // 79: farm.v1.InputError
-	(*FailureList)(nil),       // 80: farm.v1.FailureList
-	(*Failure)(nil),           // 81: farm.v1.Failure
-	(*TaskList)(nil),          // 82: farm.v1.TaskList
-	(*InputRange)(nil),        // 83: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 84: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 85: farm.v1.GetActivity
-	(*Activity)(nil),          // 86: farm.v1.Activity
-	(*CountCalls)(nil),        // 87: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 88: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 89: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 90: farm.v1.GetOverview
-	(*Overview)(nil),          // 91: farm.v1.Overview
-	(*QueueActivity)(nil),     // 92: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 93: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 94: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 95: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 96: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 97: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 98: farm.v1.GetWork
-	(*TaskWork)(nil),          // 99: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 100: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 101: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 102: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 103: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 104: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 105: farm.v1.Variable
-	(*NamespaceList)(nil),     // 106: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 107: farm.v1.Namespace
-	(*History)(nil),           // 108: farm.v1.History
-	(*Version)(nil),           // 109: farm.v1.Version
-	(*ListMessages)(nil),      // 110: farm.v1.ListMessages
-	(*MessageList)(nil),       // 111: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 112: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 113: farm.v1.Declaration
-	(*Job)(nil),               // 114: farm.v1.Job
-	(*JobWorker)(nil),         // 115: farm.v1.JobWorker
-	(*Straggler)(nil),         // 116: farm.v1.Straggler
-	(*JobWait)(nil),           // 117: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 118: farm.v1.RemoveJob
-	(*JobList)(nil),           // 119: farm.v1.JobList
-	(*Status)(nil),            // 120: farm.v1.Status
-	(*Retention)(nil),         // 121: farm.v1.Retention
-	(*QueueRetention)(nil),    // 122: farm.v1.QueueRetention
-	(*Problem)(nil),           // 123: farm.v1.Problem
-	(*LimitUsage)(nil),        // 124: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 125: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 126: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 127: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 128: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 129: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 130: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 131: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 132: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 133: farm.v1.TidyReply
-	(*Mark)(nil),              // 134: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 135: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 136: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 137: farm.v1.WatchRequest
-	(*Event)(nil),             // 138: farm.v1.Event
-	(*Output)(nil),            // 139: farm.v1.Output
-	(*Progress)(nil),          // 140: farm.v1.Progress
-	(*FromWorker)(nil),        // 141: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 142: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 143: farm.v1.CheckpointReply
-	(*Use)(nil),               // 144: farm.v1.Use
-	(*Slots)(nil),             // 145: farm.v1.Slots
-	(*Hello)(nil),             // 146: farm.v1.Hello
-	(*Resources)(nil),         // 147: farm.v1.Resources
-	(*Usage)(nil),             // 148: farm.v1.Usage
-	(*LocateRequest)(nil),     // 149: farm.v1.LocateRequest
-	(*Location)(nil),          // 150: farm.v1.Location
-	(*Piece)(nil),             // 151: farm.v1.Piece
-	(*AttemptRef)(nil),        // 152: farm.v1.AttemptRef
-	(*Complete)(nil),          // 153: farm.v1.Complete
-	(*Condition)(nil),         // 154: farm.v1.Condition
-	(*Item)(nil),              // 155: farm.v1.Item
-	(*Manifest)(nil),          // 156: farm.v1.Manifest
-	(*Attachments)(nil),       // 157: farm.v1.Attachments
-	(*Executable)(nil),        // 158: farm.v1.Executable
-	(*OfferParts)(nil),        // 159: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 160: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 161: farm.v1.PutParts
-	(*PartsKept)(nil),         // 162: farm.v1.PartsKept
-	(*GetParts)(nil),          // 163: farm.v1.GetParts
-	(*PartsFound)(nil),        // 164: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 165: farm.v1.ToWorker
-	(*Instruction)(nil),       // 166: farm.v1.Instruction
-	(*Welcome)(nil),           // 167: farm.v1.Welcome
-	(*Assign)(nil),            // 168: farm.v1.Assign
-	(*Dependency)(nil),        // 169: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 170: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 171: farm.v1.TimerChange
-	(*Misfit)(nil),            // 172: farm.v1.Misfit
-	(*Load)(nil),              // 173: farm.v1.Load
-	(*Shared)(nil),            // 174: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 175: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 176: farm.v1.Stamp
-	(*Access)(nil),            // 177: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 178: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 179: farm.v1.Commit
-	(*ReadVariables)(nil),     // 180: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 181: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 182: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 183: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 184: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 185: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 186: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 187: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 188: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 189: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 190: farm.v1.TrustReply
-	(*Security)(nil),          // 191: farm.v1.Security
-	(*Token)(nil),             // 192: farm.v1.Token
-	(*CreateToken)(nil),       // 193: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 194: farm.v1.ListTokens
-	(*TokenList)(nil),         // 195: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 196: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 197: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 198: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 199: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 200: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 201: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 202: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 203: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 204: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 205: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 206: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 207: farm.v1.BackupData
-	nil,                       // 208: farm.v1.Work.ArgsEntry
-	nil,                       // 209: farm.v1.Work.FilesEntry
-	nil,                       // 210: farm.v1.Submit.ResourcesEntry
-	nil,                       // 211: farm.v1.JobSpec.FilesEntry
-	nil,                       // 212: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 213: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 214: farm.v1.Overview.TasksEntry
-	nil,                       // 215: farm.v1.TaskWork.FilesEntry
-	nil,                       // 216: farm.v1.Resources.CountedEntry
+	(*ReadObject)(nil),        // 26: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 27: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 28: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 29: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 30: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 31: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 32: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 33: farm.v1.Unique
+	(*ListQueues)(nil),        // 34: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 35: farm.v1.SetQueue
+	(*Rate)(nil),              // 36: farm.v1.Rate
+	(*QueueList)(nil),         // 37: farm.v1.QueueList
+	(*Queue)(nil),             // 38: farm.v1.Queue
+	(*QueueKey)(nil),          // 39: farm.v1.QueueKey
+	(*Wait)(nil),              // 40: farm.v1.Wait
+	(*Cancel)(nil),            // 41: farm.v1.Cancel
+	(*Hear)(nil),              // 42: farm.v1.Hear
+	(*Detach)(nil),            // 43: farm.v1.Detach
+	(*GetTask)(nil),           // 44: farm.v1.GetTask
+	(*ListTasks)(nil),         // 45: farm.v1.ListTasks
+	(*GetKey)(nil),            // 46: farm.v1.GetKey
+	(*SetKey)(nil),            // 47: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 48: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 49: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 50: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 51: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 52: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 53: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 54: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 55: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 56: farm.v1.CheckCode
+	(*Findings)(nil),          // 57: farm.v1.Findings
+	(*Finding)(nil),           // 58: farm.v1.Finding
+	(*OpenJob)(nil),           // 59: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 60: farm.v1.JobSpec
+	(*Here)(nil),              // 61: farm.v1.Here
+	(*FileID)(nil),            // 62: farm.v1.FileID
+	(*SealJob)(nil),           // 63: farm.v1.SealJob
+	(*GetJob)(nil),            // 64: farm.v1.GetJob
+	(*LimitJob)(nil),          // 65: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 66: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 67: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 68: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 69: farm.v1.JobLimits
+	(*Receipt)(nil),           // 70: farm.v1.Receipt
+	(*ListJobs)(nil),          // 71: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 72: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 73: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 74: farm.v1.StopWorker
+	(*Task)(nil),              // 75: farm.v1.Task
+	(*AttemptLog)(nil),        // 76: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 77: farm.v1.TaskError
+	(*Outcome)(nil),           // 78: farm.v1.Outcome
+	(*SlowStep)(nil),          // 79: farm.v1.SlowStep
+	(*InputError)(nil),        // 80: farm.v1.InputError
+	(*FailureList)(nil),       // 81: farm.v1.FailureList
+	(*Failure)(nil),           // 82: farm.v1.Failure
+	(*TaskList)(nil),          // 83: farm.v1.TaskList
+	(*InputRange)(nil),        // 84: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 85: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 86: farm.v1.GetActivity
+	(*Activity)(nil),          // 87: farm.v1.Activity
+	(*CountCalls)(nil),        // 88: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 89: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 90: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 91: farm.v1.GetOverview
+	(*Overview)(nil),          // 92: farm.v1.Overview
+	(*QueueActivity)(nil),     // 93: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 94: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 95: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 96: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 97: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 98: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 99: farm.v1.GetWork
+	(*TaskWork)(nil),          // 100: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 101: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 102: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 103: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 104: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 105: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 106: farm.v1.Variable
+	(*NamespaceList)(nil),     // 107: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 108: farm.v1.Namespace
+	(*History)(nil),           // 109: farm.v1.History
+	(*Version)(nil),           // 110: farm.v1.Version
+	(*ListMessages)(nil),      // 111: farm.v1.ListMessages
+	(*MessageList)(nil),       // 112: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 113: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 114: farm.v1.Declaration
+	(*Job)(nil),               // 115: farm.v1.Job
+	(*JobWorker)(nil),         // 116: farm.v1.JobWorker
+	(*Straggler)(nil),         // 117: farm.v1.Straggler
+	(*JobWait)(nil),           // 118: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 119: farm.v1.RemoveJob
+	(*JobList)(nil),           // 120: farm.v1.JobList
+	(*Status)(nil),            // 121: farm.v1.Status
+	(*Retention)(nil),         // 122: farm.v1.Retention
+	(*QueueRetention)(nil),    // 123: farm.v1.QueueRetention
+	(*Problem)(nil),           // 124: farm.v1.Problem
+	(*LimitUsage)(nil),        // 125: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 126: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 127: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 128: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 129: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 130: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 131: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 132: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 133: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 134: farm.v1.TidyReply
+	(*Mark)(nil),              // 135: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 136: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 137: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 138: farm.v1.WatchRequest
+	(*Event)(nil),             // 139: farm.v1.Event
+	(*Output)(nil),            // 140: farm.v1.Output
+	(*Progress)(nil),          // 141: farm.v1.Progress
+	(*FromWorker)(nil),        // 142: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 143: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 144: farm.v1.CheckpointReply
+	(*Use)(nil),               // 145: farm.v1.Use
+	(*Slots)(nil),             // 146: farm.v1.Slots
+	(*Hello)(nil),             // 147: farm.v1.Hello
+	(*Resources)(nil),         // 148: farm.v1.Resources
+	(*Usage)(nil),             // 149: farm.v1.Usage
+	(*LocateRequest)(nil),     // 150: farm.v1.LocateRequest
+	(*Location)(nil),          // 151: farm.v1.Location
+	(*Piece)(nil),             // 152: farm.v1.Piece
+	(*AttemptRef)(nil),        // 153: farm.v1.AttemptRef
+	(*Complete)(nil),          // 154: farm.v1.Complete
+	(*Condition)(nil),         // 155: farm.v1.Condition
+	(*Item)(nil),              // 156: farm.v1.Item
+	(*Manifest)(nil),          // 157: farm.v1.Manifest
+	(*Attachments)(nil),       // 158: farm.v1.Attachments
+	(*Executable)(nil),        // 159: farm.v1.Executable
+	(*OfferParts)(nil),        // 160: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 161: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 162: farm.v1.PutParts
+	(*PartsKept)(nil),         // 163: farm.v1.PartsKept
+	(*GetParts)(nil),          // 164: farm.v1.GetParts
+	(*PartsFound)(nil),        // 165: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 166: farm.v1.ToWorker
+	(*Instruction)(nil),       // 167: farm.v1.Instruction
+	(*Welcome)(nil),           // 168: farm.v1.Welcome
+	(*Assign)(nil),            // 169: farm.v1.Assign
+	(*Dependency)(nil),        // 170: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 171: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 172: farm.v1.TimerChange
+	(*Misfit)(nil),            // 173: farm.v1.Misfit
+	(*Load)(nil),              // 174: farm.v1.Load
+	(*Shared)(nil),            // 175: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 176: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 177: farm.v1.Stamp
+	(*Access)(nil),            // 178: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 179: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 180: farm.v1.Commit
+	(*ReadVariables)(nil),     // 181: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 182: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 183: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 184: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 185: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 186: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 187: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 188: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 189: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 190: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 191: farm.v1.TrustReply
+	(*Security)(nil),          // 192: farm.v1.Security
+	(*Token)(nil),             // 193: farm.v1.Token
+	(*CreateToken)(nil),       // 194: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 195: farm.v1.ListTokens
+	(*TokenList)(nil),         // 196: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 197: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 198: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 199: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 200: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 201: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 202: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 203: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 204: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 205: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 206: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 207: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 208: farm.v1.BackupData
+	nil,                       // 209: farm.v1.Work.ArgsEntry
+	nil,                       // 210: farm.v1.Work.FilesEntry
+	nil,                       // 211: farm.v1.Submit.ResourcesEntry
+	nil,                       // 212: farm.v1.JobSpec.FilesEntry
+	nil,                       // 213: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 214: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 215: farm.v1.Overview.TasksEntry
+	nil,                       // 216: farm.v1.TaskWork.FilesEntry
+	nil,                       // 217: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	43,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	44,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	84,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	90,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	95,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	98,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	100, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	85,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	87,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	42,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	41,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	104, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	110, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	45,  // 18: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	46,  // 19: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	47,  // 20: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	48,  // 21: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	49,  // 22: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	50,  // 23: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	51,  // 24: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	52,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	53,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	54,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	180, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	179, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	55,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	58,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	62,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	63,  // 33: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	65,  // 34: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	64,  // 35: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	118, // 36: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	69,  // 37: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	70,  // 38: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	66,  // 39: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	67,  // 40: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	71,  // 41: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	33,  // 42: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	34,  // 43: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	40,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	41,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	44,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	45,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	85,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	91,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	96,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	99,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	101, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	86,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	88,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	43,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	42,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	105, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	111, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	46,  // 18: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	47,  // 19: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	48,  // 20: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	49,  // 21: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	50,  // 22: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	51,  // 23: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	52,  // 24: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	53,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	54,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	55,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	181, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	180, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	56,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	59,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	63,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	64,  // 33: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	66,  // 34: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	65,  // 35: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	119, // 36: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	70,  // 37: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	71,  // 38: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	67,  // 39: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	68,  // 40: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	72,  // 41: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	34,  // 42: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	35,  // 43: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	13,  // 44: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
 	14,  // 45: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
 	20,  // 46: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
 	21,  // 47: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	22,  // 48: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	23,  // 49: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	28,  // 50: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	29,  // 51: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	26,  // 52: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	30,  // 53: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	31,  // 54: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	72,  // 55: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	73,  // 56: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 57: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	193, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	194, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	196, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	198, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	197, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	199, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	202, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	203, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	204, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	205, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	125, // 68: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 69: farm.v1.Reply.error:type_name -> farm.v1.Error
-	74,  // 70: farm.v1.Reply.task:type_name -> farm.v1.Task
-	82,  // 71: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	91,  // 72: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	96,  // 73: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	99,  // 74: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	101, // 75: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	86,  // 76: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	88,  // 77: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	111, // 78: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	105, // 79: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	181, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	106, // 81: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	107, // 82: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	108, // 83: farm.v1.Reply.history:type_name -> farm.v1.History
-	56,  // 84: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	114, // 85: farm.v1.Reply.job:type_name -> farm.v1.Job
-	119, // 86: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	80,  // 87: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	69,  // 88: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	120, // 89: farm.v1.Reply.status:type_name -> farm.v1.Status
-	36,  // 90: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 91: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 92: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 93: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	27,  // 94: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	135, // 95: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 96: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	191, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
-	195, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	200, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 100: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 101: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	208, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	46,  // 103: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	209, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	83,  // 105: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 106: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 107: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 108: farm.v1.Submit.work:type_name -> farm.v1.Work
-	32,  // 109: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	210, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	157, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 112: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 113: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 114: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 115: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 116: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 117: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 118: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	25,  // 119: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	24,  // 120: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 121: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	28,  // 122: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	35,  // 123: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	35,  // 124: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	37,  // 125: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	35,  // 126: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	35,  // 127: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	38,  // 128: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	156, // 129: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	155, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	57,  // 131: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	59,  // 132: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	211, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	157, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	212, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	60,  // 136: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	61,  // 137: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	61,  // 138: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	76,  // 139: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	79,  // 140: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	79,  // 141: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	156, // 142: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	156, // 143: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	140, // 144: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	75,  // 145: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 146: farm.v1.Task.options:type_name -> farm.v1.Submit
-	156, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	213, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 149: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 150: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	78,  // 151: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	76,  // 152: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	148, // 153: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	76,  // 154: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	79,  // 155: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	79,  // 156: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	156, // 157: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 158: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	78,  // 159: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	76,  // 160: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	81,  // 161: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	76,  // 162: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	74,  // 163: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	83,  // 164: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	44,  // 165: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	74,  // 166: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	74,  // 167: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	74,  // 168: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	74,  // 169: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	89,  // 170: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	214, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	92,  // 172: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	93,  // 173: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	93,  // 175: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	93,  // 176: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	93,  // 177: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	93,  // 178: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	93,  // 179: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	94,  // 180: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	93,  // 181: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	116, // 182: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	97,  // 183: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	148, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 185: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	215, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	157, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	102, // 188: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	103, // 189: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	156, // 190: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	107, // 191: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	112, // 192: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	113, // 193: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	155, // 194: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	109, // 195: farm.v1.History.versions:type_name -> farm.v1.Version
-	74,  // 196: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	59,  // 197: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	68,  // 198: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	117, // 199: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	116, // 200: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	115, // 201: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	114, // 202: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	126, // 203: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	135, // 204: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 205: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	191, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
-	123, // 207: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	121, // 208: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	122, // 209: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	134, // 210: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	183, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	124, // 212: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	127, // 213: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	147, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	147, // 215: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	136, // 216: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	139, // 217: farm.v1.Event.output:type_name -> farm.v1.Output
-	140, // 218: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	74,  // 219: farm.v1.Event.task:type_name -> farm.v1.Task
-	146, // 220: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	153, // 221: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	152, // 222: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	152, // 223: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	139, // 224: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	140, // 225: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	145, // 226: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	142, // 227: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	144, // 228: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	156, // 229: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 230: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	156, // 231: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 232: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	152, // 233: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	147, // 234: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	216, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 236: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	155, // 237: farm.v1.Complete.put:type_name -> farm.v1.Item
-	77,  // 238: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 239: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	171, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	172, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	177, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
-	154, // 243: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	156, // 244: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	148, // 245: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	156, // 246: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	156, // 247: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	158, // 248: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	156, // 249: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	156, // 250: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	156, // 251: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	156, // 252: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	156, // 253: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 254: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 255: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 256: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	166, // 257: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	167, // 258: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	168, // 259: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	152, // 260: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	152, // 261: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	152, // 262: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	152, // 263: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	143, // 264: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	167, // 265: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	59,  // 266: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	173, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
-	174, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	156, // 269: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	169, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	170, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	147, // 272: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	157, // 273: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	156, // 274: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 275: farm.v1.Load.items:type_name -> farm.v1.Item
-	175, // 276: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 277: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	176, // 278: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 279: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	176, // 280: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	178, // 281: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 282: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 283: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	177, // 284: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 285: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	176, // 286: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	176, // 287: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	182, // 288: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 289: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 290: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	183, // 291: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	183, // 292: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 293: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	192, // 294: farm.v1.Security.token:type_name -> farm.v1.Token
-	192, // 295: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	192, // 296: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	201, // 297: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 298: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 299: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 300: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	206, // 301: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 302: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 303: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 304: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 305: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 306: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 307: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 308: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 309: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 310: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 311: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	184, // 312: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	185, // 313: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	187, // 314: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	186, // 315: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	189, // 316: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 317: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 318: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 319: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	207, // 320: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 321: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 322: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 323: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 324: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 325: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 326: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 327: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 328: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 329: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 330: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 331: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	188, // 332: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	188, // 333: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	188, // 334: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	190, // 335: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	317, // [317:336] is the sub-list for method output_type
-	298, // [298:317] is the sub-list for method input_type
-	298, // [298:298] is the sub-list for extension type_name
-	298, // [298:298] is the sub-list for extension extendee
-	0,   // [0:298] is the sub-list for field type_name
+	29,  // 50: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	30,  // 51: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	27,  // 52: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	26,  // 53: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	31,  // 54: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	32,  // 55: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	73,  // 56: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	74,  // 57: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 58: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	194, // 59: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	195, // 60: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	197, // 61: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	199, // 62: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	198, // 63: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	200, // 64: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	203, // 65: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	204, // 66: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	205, // 67: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	206, // 68: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	126, // 69: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 70: farm.v1.Reply.error:type_name -> farm.v1.Error
+	75,  // 71: farm.v1.Reply.task:type_name -> farm.v1.Task
+	83,  // 72: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	92,  // 73: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	97,  // 74: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	100, // 75: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	102, // 76: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	87,  // 77: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	89,  // 78: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	112, // 79: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	106, // 80: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	182, // 81: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	107, // 82: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	108, // 83: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	109, // 84: farm.v1.Reply.history:type_name -> farm.v1.History
+	57,  // 85: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	115, // 86: farm.v1.Reply.job:type_name -> farm.v1.Job
+	120, // 87: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	81,  // 88: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	70,  // 89: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	121, // 90: farm.v1.Reply.status:type_name -> farm.v1.Status
+	37,  // 91: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 92: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 93: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 94: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	28,  // 95: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	136, // 96: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 97: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	192, // 98: farm.v1.Reply.security:type_name -> farm.v1.Security
+	196, // 99: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	201, // 100: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 101: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 102: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	209, // 103: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	47,  // 104: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	210, // 105: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	84,  // 106: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 107: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 108: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 109: farm.v1.Submit.work:type_name -> farm.v1.Work
+	33,  // 110: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	211, // 111: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	158, // 112: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 113: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 114: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 115: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 116: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 117: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 118: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 119: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	25,  // 120: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	24,  // 121: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 122: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	29,  // 123: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	36,  // 124: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	36,  // 125: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	38,  // 126: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	36,  // 127: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	36,  // 128: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	39,  // 129: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	157, // 130: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	156, // 131: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	58,  // 132: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	60,  // 133: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	212, // 134: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	158, // 135: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	213, // 136: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	61,  // 137: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	62,  // 138: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	62,  // 139: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	77,  // 140: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	80,  // 141: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	80,  // 142: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	157, // 143: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	157, // 144: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	141, // 145: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	76,  // 146: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 147: farm.v1.Task.options:type_name -> farm.v1.Submit
+	157, // 148: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	214, // 149: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 150: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 151: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	79,  // 152: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	77,  // 153: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	149, // 154: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	77,  // 155: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	80,  // 156: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	80,  // 157: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	157, // 158: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 159: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	79,  // 160: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	77,  // 161: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	82,  // 162: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	77,  // 163: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	75,  // 164: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	84,  // 165: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	45,  // 166: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	75,  // 167: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	75,  // 168: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	75,  // 169: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	75,  // 170: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	90,  // 171: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	215, // 172: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	93,  // 173: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	94,  // 174: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	94,  // 175: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	94,  // 176: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	94,  // 177: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	94,  // 178: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	94,  // 179: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	94,  // 180: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	95,  // 181: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	94,  // 182: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	117, // 183: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	98,  // 184: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	149, // 185: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 186: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	216, // 187: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	158, // 188: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	103, // 189: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	104, // 190: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	157, // 191: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	108, // 192: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	113, // 193: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	114, // 194: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	156, // 195: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	110, // 196: farm.v1.History.versions:type_name -> farm.v1.Version
+	75,  // 197: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	60,  // 198: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	69,  // 199: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	118, // 200: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	117, // 201: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	116, // 202: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	115, // 203: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	127, // 204: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	136, // 205: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	38,  // 206: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	192, // 207: farm.v1.Status.security:type_name -> farm.v1.Security
+	124, // 208: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	122, // 209: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	123, // 210: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	135, // 211: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	184, // 212: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	125, // 213: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	128, // 214: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	148, // 215: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	148, // 216: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	137, // 217: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	140, // 218: farm.v1.Event.output:type_name -> farm.v1.Output
+	141, // 219: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	75,  // 220: farm.v1.Event.task:type_name -> farm.v1.Task
+	147, // 221: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	154, // 222: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	153, // 223: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	153, // 224: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	140, // 225: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	141, // 226: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	146, // 227: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	143, // 228: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	145, // 229: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	157, // 230: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 231: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	157, // 232: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	153, // 233: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	153, // 234: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	148, // 235: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	217, // 236: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 237: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	156, // 238: farm.v1.Complete.put:type_name -> farm.v1.Item
+	78,  // 239: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 240: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	172, // 241: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	173, // 242: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	178, // 243: farm.v1.Complete.access:type_name -> farm.v1.Access
+	155, // 244: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	157, // 245: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	149, // 246: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	157, // 247: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	157, // 248: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	159, // 249: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	157, // 250: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	157, // 251: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	157, // 252: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	157, // 253: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	157, // 254: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 255: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 256: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 257: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	167, // 258: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	168, // 259: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	169, // 260: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	153, // 261: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	153, // 262: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	153, // 263: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	153, // 264: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	144, // 265: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	168, // 266: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	60,  // 267: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	174, // 268: farm.v1.Assign.load:type_name -> farm.v1.Load
+	175, // 269: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	157, // 270: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	170, // 271: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	171, // 272: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	148, // 273: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	158, // 274: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	157, // 275: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	156, // 276: farm.v1.Load.items:type_name -> farm.v1.Item
+	176, // 277: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	153, // 278: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	177, // 279: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	156, // 280: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	177, // 281: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	179, // 282: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	47,  // 283: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	156, // 284: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	178, // 285: farm.v1.Commit.access:type_name -> farm.v1.Access
+	46,  // 286: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	177, // 287: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	177, // 288: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	183, // 289: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	106, // 290: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 291: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	184, // 292: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	184, // 293: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 294: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	193, // 295: farm.v1.Security.token:type_name -> farm.v1.Token
+	193, // 296: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	193, // 297: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	202, // 298: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 299: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 300: farm.v1.Farm.One:input_type -> farm.v1.Call
+	138, // 301: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	207, // 302: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	142, // 303: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	150, // 304: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	152, // 305: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	160, // 306: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	162, // 307: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	164, // 308: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	129, // 309: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	164, // 310: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	131, // 311: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	133, // 312: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	185, // 313: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	186, // 314: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	188, // 315: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	187, // 316: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	190, // 317: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 318: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 319: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	139, // 320: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	208, // 321: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	166, // 322: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	151, // 323: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	152, // 324: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	161, // 325: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	163, // 326: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	165, // 327: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	130, // 328: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	165, // 329: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	132, // 330: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	134, // 331: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	127, // 332: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	189, // 333: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	189, // 334: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	189, // 335: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	191, // 336: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	318, // [318:337] is the sub-list for method output_type
+	299, // [299:318] is the sub-list for method input_type
+	299, // [299:299] is the sub-list for extension type_name
+	299, // [299:299] is the sub-list for extension extendee
+	0,   // [0:299] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20826,6 +20996,7 @@ func file_farm_proto_init() {
 		(*Call_Deploy)(nil),
 		(*Call_ListDeployments)(nil),
 		(*Call_ListMethods)(nil),
+		(*Call_ReadObject)(nil),
 		(*Call_GetDeployment)(nil),
 		(*Call_RemoveDeployment)(nil),
 		(*Call_DrainWorker)(nil),
@@ -20875,18 +21046,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[110].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[134].OneofWrappers = []any{
+	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[34].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[57].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[111].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[135].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[162].OneofWrappers = []any{
+	file_farm_proto_msgTypes[163].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -20897,15 +21068,16 @@ func file_farm_proto_init() {
 		(*Instruction_Patience)(nil),
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
+		(*Instruction_EndRead)(nil),
 	}
-	file_farm_proto_msgTypes[180].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[181].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   213,
+			NumMessages:   214,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

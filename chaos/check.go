@@ -82,7 +82,7 @@ func (x *run) count(ops []*Op) {
 	for _, o := range ops {
 		if o.acked() {
 			x.report.Acknowledged++
-			if o.Kind == opRead || o.Kind == opGet || o.Kind == opBigGet || o.Kind == opPull {
+			if slices.Contains([]string{opRead, opGet, opBigGet, opPull, opPeek}, o.Kind) {
 				x.report.Reads++
 			}
 		}

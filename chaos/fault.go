@@ -92,6 +92,8 @@ var faults = map[string]fault{
 	"deploy-pause":        {"stop the leader's process during a deployment or rollback", whileDeploying(pauseLeader)},
 	"deploy-partition":    {"disconnect the leader during a deployment or rollback", whileDeploying(partitionLeader)},
 	"deploy-lossy-links":  {"delay data and break connections during a deployment or rollback", whileDeploying(lossyLinks)},
+	"peek-old-leader":     {"read objects at a stopped leader, after its successor has changed them", peekOldLeader},
+	"move-objects":        {"move objects to other workers between reads", moveCounters},
 
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},

@@ -38,6 +38,7 @@ type Op struct {
 	Failure   string        `json:"failure,omitempty"` // cause of the task's failure
 	Attempt   int           `json:"attempt,omitempty"`
 	Error     string        `json:"error,omitempty"`
+	Line      string        `json:"line,omitempty"` // names the code that has answered the read of an object
 }
 
 // acked reports whether farm has acknowledged the call.
@@ -99,7 +100,7 @@ func (h *history) answer(o *Op, fill func(*Op)) {
 	h.longestGap = max(h.longestGap, o.Return-h.lastAck)
 	h.lastAck = o.Return
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *ackWaiter) bool {
-		if o.Call < w.after || o.Kind == opRead || o.Kind == opPull {
+		if o.Call < w.after || o.Kind == opRead || o.Kind == opPull || o.Kind == opPeek {
 			return false
 		}
 		w.at <- o.Return - w.after

@@ -21,7 +21,7 @@ var counterModel = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		s, in, out := state.(int), input.(Op), output.(int)
 		switch in.Kind {
-		case opRead, opGet, opBigGet:
+		case opRead, opGet, opBigGet, opPeek:
 			return out == s, s
 		case opSet:
 			return true, in.Arg
@@ -91,7 +91,7 @@ func (x *run) checkModel(model porcupine.Model, promise, object string, calls []
 // modelOperation converts a call for the model. It returns false if the model does not cover the
 // call, or if the call had no effect.
 func modelOperation(o *Op, i *tasks.Info, end int64) (porcupine.Operation, bool) {
-	kinds := []string{opAdd, opLong, opDelayed, opTwice, opText, opRead, opSet, opGet, opSwap, opBig, opBigGet}
+	kinds := []string{opAdd, opLong, opDelayed, opTwice, opText, opRead, opSet, opGet, opSwap, opBig, opBigGet, opCount, opPeek}
 	p := porcupine.Operation{ClientId: o.Client, Input: *o, Call: int64(o.Call), Output: o.Value, Return: int64(o.Return)}
 	if !slices.Contains(kinds, o.Kind) || strings.HasPrefix(o.Namespace, "queue-") {
 		return p, false

@@ -63,6 +63,7 @@ func (x *run) checkObjects(ctx context.Context, cl *tasks.Client, ops []*Op, end
 	}
 	a := objectAudit{ops: ops, succeeded: succeeded, phases: x.service.phases, violate: x.violate}
 	a.check(lives)
+	x.checked("%d reads of objects ran the present version", a.checkReads())
 	x.checked("%d versions and %d removals: %d timers and %d replies ran once, and no method of an old version committed",
 		len(x.service.switches), removals, a.counts[lineRing]+a.counts[lineWake], a.counts[lineHear])
 	b, err := json.MarshalIndent(lives, "", " ")

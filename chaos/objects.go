@@ -29,7 +29,7 @@ const (
 )
 
 // calling is the mix of the calls of objects.
-var calling = map[string]int{opArm: 10, opDisarm: 3, opSleep: 5, opDecline: 3, opAsk: 10, opClose: 2}
+var calling = map[string]int{opArm: 10, opDisarm: 3, opSleep: 5, opDecline: 3, opAsk: 10, opClose: 2, opCount: 6, opPeek: 12}
 
 func (o *Op) onObject() bool { return strings.HasPrefix(o.Kind, objectType) }
 

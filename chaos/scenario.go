@@ -105,7 +105,7 @@ func Scenarios() []Scenario {
 		{Name: "storm", About: "nearly all faults, in any order", Faults: []string{"kill-context", "kill-node", "kill-leader", "kill-majority", "kill-all", "pause-leader", "pause-worker", "partition-leader", "partition-node", "deaf-leader", "mute-leader",
 			"partition-client", "slow-links", "lossy-links", "log-error", "state-error", "rolling-restart", "stop-leader", "hand-over", "add-and-kill", "remove-node", "replace-node", "crash-log", "crash-state"}, Traffic: busy},
 		{Name: "objects", About: "nodes and worker machines fail during deployments, while objects use timers and replies and are removed",
-			Faults:  []string{"deploy-kill-leader", "deploy-kill-all", "deploy-kill-machine", "deploy-pause", "deploy-partition", "deploy-lossy-links"},
+			Faults:  []string{"deploy-kill-leader", "deploy-kill-all", "deploy-kill-machine", "deploy-pause", "deploy-partition", "deploy-lossy-links", "peek-old-leader", "move-objects"},
 			Traffic: Traffic{Clients: 8, Mix: mixWith(calling, map[string]int{opAdd: 2, opRead: 4}), Pause: 40 * time.Millisecond}, machines: 2, files: true, deploys: true},
 	}
 }

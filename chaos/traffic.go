@@ -112,7 +112,7 @@ func (l *load) start(ctx context.Context) {
 	var kinds []string
 	for _, k := range []string{opAdd, opLong, opDelayed, opTwice, opRead, opMove, opPay, opBounce, opSet, opGet, opSwap, opAppend, opFail, opTimeout, opKill, opBig, opBigGet, opAgain, opText,
 		opHandler, opQueued, opUnique, opAfter, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull,
-		opArm, opDisarm, opSleep, opDecline, opAsk, opClose} {
+		opArm, opDisarm, opSleep, opDecline, opAsk, opClose, opCount, opPeek} {
 		for range l.Mix[k] {
 			kinds = append(kinds, k)
 		}
@@ -237,6 +237,12 @@ func (l *load) makeCall(ctx context.Context, id int, r *rand.Rand, kind string) 
 		l.ledgerCall(prepare, call, c, o, r)
 	case opArm, opDisarm, opSleep, opDecline, opAsk, opClose:
 		l.objectCall(call, o, r)
+	case opCount:
+		o.Namespace = counterObjects[r.IntN(len(counterObjects))]
+		l.count(call, l.caller, o)
+	case opPeek:
+		o.Namespace = counterObjects[r.IntN(len(counterObjects))]
+		l.peek(call, o)
 	default:
 		l.runTask(call, c, o)
 	}

@@ -28,6 +28,9 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
 	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
+	"the leader authorizes, places and counts the reads of objects, which have no command": {
+		"scheduler.State.TakesRead", "scheduler.Token.CoversMethod", "replica/monitor.Metrics.ReadEnded",
+	},
 	"the nodes record and show why a task exists, and who knows of its failure": {
 		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
 		"scheduler.State.Owes", "scheduler.Submit.Unreported", "scheduler.TaskRecord.Unreported",

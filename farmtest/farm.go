@@ -36,6 +36,8 @@ type Farm struct {
 	waiting []*delivery          // by their start, and then as they were sent
 	usedIDs map[string]*delivery // of all messages so far
 	periods map[string]time.Time // ends of the unique keys with a period
+
+	readable map[string]bool // the methods that have passed checkMark
 }
 
 // New returns a farm without objects. The receivers are values such as &Order{}, of which only the types count. Messages to
@@ -43,7 +45,7 @@ type Farm struct {
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
 	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
-		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}}
+		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}, readable: map[string]bool{}}
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
@@ -74,12 +76,7 @@ func Object[T any](f *Farm, namespace string) *T {
 // Call returns its result, which is nil if it has none, and its error.
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
-	name, err := host.NameOf(method)
-	f.must(err)
-	f.must(checkNamespace(namespace))
-	if f.structOf(name) == nil {
-		f.t.Fatalf("farmtest: give New the receiver of %s", name)
-	}
+	name := f.checkCall(namespace, method)
 	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
 	v, err := f.run(&delivery{Message: Message{Task: task, Arguments: args}})
 	if v.IsValid() {
@@ -87,6 +84,18 @@ func (f *Farm) Call(namespace string, method any, args ...any) (result any, err 
 	}
 	f.Advance(0)
 	return result, err
+}
+
+// checkCall returns the name of a method, and fails the test unless a client could call it.
+func (f *Farm) checkCall(namespace string, method any) string {
+	f.t.Helper()
+	name, err := host.NameOf(method)
+	f.must(err)
+	f.must(checkNamespace(namespace))
+	if f.structOf(name) == nil {
+		f.t.Fatalf("farmtest: give New the receiver of %s", name)
+	}
+	return name
 }
 
 // Pause holds back the messages, replies and timers for a namespace, like a slow worker. Their deadlines still pass.

@@ -99,7 +99,7 @@ func invoke(t testing.TB, ch *credential.Channel, method string) codes.Code {
 var permitted = map[string]string{
 	"read call run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
 	"read call run work admin":             "Farm/Watch wait get_task get_work",
-	"call run admin":                       "submit detach",
+	"call run admin":                       "submit detach read_object",
 	"read run work admin": `ServerReflection/ServerReflectionInfo list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
 		read_variables search_tasks get_overview list_attempts get_activity count_calls list_changes list_map_tasks list_deployments list_messages`,

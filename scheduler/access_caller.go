@@ -35,7 +35,7 @@ func (t *Token) onlyCalls() Result {
 
 // coversMethod checks that a token with the role call applies to the method in the body of a task.
 func (t *Token) coversMethod(body []byte) Result {
-	return t.covers("method", t.Handlers, kinds.CallIn(body))
+	return t.CoversMethod(kinds.CallIn(body))
 }
 
 // hasOnlyOptionsOfCallers reports whether the role call may use all options of the call of a method.

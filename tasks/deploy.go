@@ -114,6 +114,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	}
 	origin := d.Program.cargo().Origin(ctx)
 	deploycheck.AddSignatures(description, origin.Signatures)
+	deploycheck.MarkReads(description, origin.Reads)
 	description.Flags = d.hiddenFlags(origin.Tags)
 	next := service{parcels: parcels, force: d.Force, warnings: warnings}
 	for _, t := range targets {

@@ -58,6 +58,7 @@ type Signature struct {
 	IsString []bool
 	Nullable []bool // like IsString: whether the type can be nil, or reads its JSON itself
 	Variadic bool
+	Read     bool // its source permits Client.ReadObject
 }
 
 // DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type, Methods and Signatures, and
@@ -147,7 +148,7 @@ func newDeployment(d *api.Deployment) *DeploymentInfo {
 		}
 	}
 	for _, s := range d.GetSignatures() {
-		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic}
+		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic, Read: s.Read}
 	}
 	for _, earlier := range d.GetEarlier() {
 		i.Earlier = append(i.Earlier, newDeployment(earlier))

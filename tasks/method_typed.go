@@ -117,12 +117,20 @@ func (c *Client) callMethod(ctx context.Context, t Task, out any) error {
 			return err
 		}
 	}
-	if _, wantsNothing := out.(*struct{}); err != nil || wantsNothing {
+	if err != nil {
 		return err
+	}
+	return decodeMethodResult(info, t.Call, out)
+}
+
+// decodeMethodResult stores the result of a successful method in the variable to which out points.
+func decodeMethodResult(info *Info, method string, out any) error {
+	if _, wantsNothing := out.(*struct{}); wantsNothing {
+		return nil
 	}
 	// The deployed method can be another version than the one that the compiler has checked.
 	if err := info.Decode(out); err != nil {
-		return fmt.Errorf("%s has succeeded, but this program cannot read its result: %w", t.Call, err)
+		return fmt.Errorf("%s has succeeded, but this program cannot read its result: %w", method, err)
 	}
 	return nil
 }

@@ -26,6 +26,15 @@ var loads = []load{
 	{name: "waiting", method: "Slow", callers: 200, objects: 200, calls: 600},
 }
 
+// readMethod returns the sum of a counter. It is a read in farm, and a shared handler in Restate.
+const readMethod = "Get"
+
+var readLoads = []load{
+	{name: "single", method: readMethod, callers: 1, objects: 1, calls: 600},
+	{name: "hot", method: readMethod, callers: 128, objects: 1, calls: 4000},
+	{name: "spread", method: readMethod, callers: 128, objects: 1000, calls: 4000},
+}
+
 // leastWarmUp is the least number of calls before a measurement.
 const leastWarmUp = 100
 
@@ -35,13 +44,22 @@ var httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 10
 type counters struct {
 	url   string // with one %s for the object, and one for the method
 	token string // can be empty
+	// readVerb is the HTTP method for readMethod. With POST, farm makes an ordinary call.
+	readVerb string
 }
 
 // measure returns the calls per second of each load. A first pass creates the objects, and is not timed.
-func (c counters) measure(ctx context.Context) (rates []float64, err error) {
+func (c counters) measure(ctx context.Context, loads []load) (rates []float64, err error) {
 	defer httpClient.CloseIdleConnections()
 	for _, l := range loads {
 		sums := make([][]int, l.objects)
+		if l.method == readMethod {
+			creation := l
+			creation.method = "Add"
+			if err := c.pass(ctx, creation, l.objects, sums); err != nil {
+				return nil, err
+			}
+		}
 		if err := c.pass(ctx, l, max(l.objects, leastWarmUp), sums); err != nil {
 			return nil, err
 		}
@@ -51,8 +69,12 @@ func (c counters) measure(ctx context.Context) (rates []float64, err error) {
 		}
 		rates = append(rates, float64(l.calls)/time.Since(begun).Seconds())
 		for object, answers := range sums {
-			if counted := slices.Max(answers); counted != len(answers) {
-				return nil, fmt.Errorf("%s%d has counted %d of %d calls", l.name, object, counted, len(answers))
+			added := len(answers)
+			if l.method == readMethod {
+				added = 1
+			}
+			if counted := slices.Max(answers); counted != added {
+				return nil, fmt.Errorf("%s%d has counted %d of %d calls", l.name, object, counted, added)
 			}
 		}
 	}
@@ -68,7 +90,7 @@ func (c counters) pass(ctx context.Context, l load, calls int, sums [][]int) err
 		callers.Go(func() {
 			for i := caller; i < calls; i += l.callers {
 				object := i % l.objects
-				sum, err := c.addOne(ctx, fmt.Sprint(l.name, object), l.method)
+				sum, err := c.call(ctx, fmt.Sprint(l.name, object), l.method)
 				if err != nil {
 					errs[caller] = err
 					return
@@ -83,9 +105,13 @@ func (c counters) pass(ctx context.Context, l load, calls int, sums [][]int) err
 	return cmp.Or(errs...)
 }
 
-// addOne returns the new sum of a counter. Restate answers with that number, and farm with a task.
-func (c counters) addOne(ctx context.Context, object, method string) (int, error) {
-	body, err := post(ctx, fmt.Sprintf(c.url, object, method), c.token, "1")
+// call adds 1 or reads, and returns the sum. Restate answers with that number, and farm with an object.
+func (c counters) call(ctx context.Context, object, method string) (int, error) {
+	verb, input := http.MethodPost, "1"
+	if method == readMethod {
+		verb, input = c.readVerb, ""
+	}
+	body, err := sendJSON(ctx, verb, fmt.Sprintf(c.url, object, method), c.token, input)
 	if err != nil {
 		return 0, err
 	}
@@ -99,13 +125,15 @@ func (c counters) addOne(ctx context.Context, object, method string) (int, error
 	return task.Value, nil
 }
 
-// post sends JSON, and returns the body of a successful answer.
-func post(ctx context.Context, url, token, body string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
+// sendJSON sends JSON or nothing, and returns the body of a successful answer.
+func sendJSON(ctx context.Context, verb, url, token, body string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, verb, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("Content-Type", "application/json")
+	if body != "" {
+		request.Header.Set("Content-Type", "application/json")
+	}
 	if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,27 +16,37 @@ const counterVariable = "PEERS_COUNTER"
 
 // compareObjects measures deployed objects and the virtual objects of Restate, both over HTTP and on three nodes.
 func (s *settings) compareObjects(ctx context.Context) error {
+	return s.compareCounters(ctx, "objects", "calls of objects per second", loads)
+}
+
+// compareReads is compareObjects for reads and shared handlers. A release without reads makes ordinary calls.
+func (s *settings) compareReads(ctx context.Context) error {
+	return s.compareCounters(ctx, "reads", "reads of objects per second", readLoads)
+}
+
+// compareCounters runs the case with the given name.
+func (s *settings) compareCounters(ctx context.Context, name, title string, loads []load) error {
 	if s.restate == "" {
 		return errors.New("-restate must name bin/restate-server of the npm package @restatedev/restate-server-linux-x64")
 	}
 	counter := os.Getenv(counterVariable)
 	if counter == "" {
-		return s.repeatOnLoopback(ctx)
+		return s.repeatOnLoopback(ctx, name)
 	}
 	var titles []string
 	for _, l := range loads {
 		titles = append(titles, l.name)
 	}
-	t := newTable("calls of objects per second", titles...)
+	t := newTable(title, titles...)
 	for round := range s.rounds {
-		rates, err := s.measureRestate(ctx, filepath.Join(s.dir, fmt.Sprint("restate", round)), counter)
+		rates, err := s.measureRestate(ctx, filepath.Join(s.dir, fmt.Sprint("restate", round)), counter, loads)
 		if err != nil {
 			return err
 		}
 		t.add("Restate", rates...)
 		for i, farm := range s.farms {
 			c := contender{build: farm, dir: filepath.Join(s.dir, fmt.Sprint("farm", i, "-", round))}
-			if rates, err = c.measureObjects(ctx); err != nil {
+			if rates, err = c.measureObjects(ctx, loads); err != nil {
 				return err
 			}
 			t.add(farm.name, rates...)
@@ -46,7 +57,7 @@ func (s *settings) compareObjects(ctx context.Context) error {
 
 // repeatOnLoopback runs the case in a network namespace with nothing but loopback, which needs root. No server can then reach
 // the outside, and all ports are free.
-func (s *settings) repeatOnLoopback(ctx context.Context) error {
+func (s *settings) repeatOnLoopback(ctx context.Context, name string) error {
 	counter := filepath.Join(s.dir, "counter")
 	if _, err := output(command(ctx, ".", "go", "build", "-o", counter, "./counter")); err != nil {
 		return err
@@ -55,7 +66,7 @@ func (s *settings) repeatOnLoopback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cmd := command(ctx, ".", "unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@" -only objects`, "sh", self)
+	cmd := command(ctx, ".", "unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@" -only `+name, "sh", self)
 	cmd.Args = append(cmd.Args, os.Args[1:]...)
 	cmd.Env = append(cmd.Env, counterVariable+"="+counter)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
@@ -68,7 +79,7 @@ if "$farm" deploy --help | grep -q -- --slots; then slots='--slots 100'; fi
 "$farm" deploy --ns '*' $slots ./counter`
 
 // measureObjects returns the rates of all loads on a new farm.
-func (c contender) measureObjects(ctx context.Context) ([]float64, error) {
+func (c contender) measureObjects(ctx context.Context, loads []load) ([]float64, error) {
 	if err := os.CopyFS(filepath.Join(c.dir, "counter"), os.DirFS("../testdata/counter")); err != nil {
 		return nil, err
 	}
@@ -84,5 +95,10 @@ func (c contender) measureObjects(ctx context.Context) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return counters{url: "http://127.0.0.1:7501/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token))}.measure(ctx)
+	server := counters{url: "http://127.0.0.1:7501/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token)), readVerb: http.MethodPost}
+	help, _ := output(command(ctx, c.dir, c.path, "call", "--help")) // release 0.7 lacks the command
+	if strings.Contains(string(help), "--read") {
+		server.readVerb = http.MethodGet
+	}
+	return server.measure(ctx, loads)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,7 +38,7 @@ const (
 )
 
 // measureRestate returns the rates of all loads on a new cluster. counter is the path of that command.
-func (s *settings) measureRestate(ctx context.Context, dir, counter string) ([]float64, error) {
+func (s *settings) measureRestate(ctx context.Context, dir, counter string, loads []load) ([]float64, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func (s *settings) measureRestate(ctx context.Context, dir, counter string) ([]f
 		}
 	}
 	time.Sleep(partitionTime)
-	return counters{url: "http://127.0.0.1:28081/Counter/%s/%s"}.measure(ctx)
+	return counters{url: "http://127.0.0.1:28081/Counter/%s/%s", readVerb: http.MethodPost}.measure(ctx, loads)
 }
 
 func postUntilAccepted(ctx context.Context, url, body string) error {
@@ -74,7 +75,7 @@ func postUntilAccepted(ctx context.Context, url, body string) error {
 	return retry(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		_, err := post(ctx, url, "", body)
+		_, err := sendJSON(ctx, http.MethodPost, url, "", body)
 		return err
 	})
 }

@@ -8,6 +8,10 @@ var objectMutations = []mutation{
 			"\tcalls = slices.DeleteFunc(calls, func(t *TaskRecord) bool { return t.State == Running })\n\tfor _, t := range calls { // first,"}},
 	},
 	{
+		name: "stale-copy", what: "a read uses the worker's earlier copy of its object", promise: "reads are linearizable", scenario: "objects",
+		edits: []edit{{"replica/internal/reads/worker.go", "known && had.version == n.Version", "known"}},
+	},
+	{
 		name: "replaced-timer", what: "a replaced or cancelled timer still fires", promise: "a timer fires once", scenario: "objects",
 		edits: []edit{{"scheduler/task_ties_report.go", "timer := s.tasks[id]; timer != nil", "timer := s.tasks[id]; false"}},
 	},

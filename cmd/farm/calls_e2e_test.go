@@ -108,6 +108,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
 		{"sources", tillShop.sources}, {"table of sources", tillShop.tableOfSources},
+		{"reads", tillShop.reads},
 		{"other version", tillShop.otherVersion},
 		{"pause", func(s tillShop) { s.deployDuringPause(program) }},
 	} {
@@ -290,7 +291,12 @@ func (s tillShop) handlers() {
 
 func (s tillShop) post(path, key, body string, status int, part string) {
 	s.Helper()
-	r, err := http.NewRequestWithContext(s.Context(), http.MethodPost, "http://"+s.nodes.HTTPAddrs()[0]+"/v1/"+path, strings.NewReader(body))
+	s.request(http.MethodPost, path, key, body, status, part)
+}
+
+func (s tillShop) request(method, path, key, body string, status int, part string) {
+	s.Helper()
+	r, err := http.NewRequestWithContext(s.Context(), method, "http://"+s.nodes.HTTPAddrs()[0]+"/v1/"+path, strings.NewReader(body))
 	s.must(err)
 	r.Header.Set("Authorization", "Bearer "+cmp.Or(s.token, s.nodes.Token()))
 	if key != "" {

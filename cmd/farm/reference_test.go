@@ -220,6 +220,7 @@ var schemas = []schema{
 	{[]string{"job failures"}, "One line for each input without a result.", view.FailureJSON{}},
 	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume", "cron hand-over"}, "One line for each schedule. `cron list` lacks the fields from `input` to `keep_files`.", view.ScheduleJSON{}},
 	{[]string{"deploy", "deployment list", "deployment show", "deployment rollback"}, "One line for each deployment.", view.DeploymentJSON{}},
+	{[]string{"call --read"}, "One line for each successful read. Failures go to standard error.", view.ReadJSON{}},
 	{[]string{"get"}, "One line for each namespace.", view.VariableJSON{}},
 	{[]string{"scatter"}, "One object.", view.ScatterJSON{}},
 	{[]string{"gather"}, "One object.", view.GatherJSON{}},

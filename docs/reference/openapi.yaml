@@ -213,6 +213,23 @@ paths:
       responses:
         "201": {$ref: "#/components/responses/Submitted"}
         default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: readObject
+      summary: Read a deployed object
+      description: >-
+        Runs a method that has the line //farm:read in its comment, without a task. A missing object has the status 404, and a method without
+        that line 405. If the method returns an error, the status is 422, and the error has the kind error and that text as its message.
+        Any other failure of the method has the status 500 and the kind failed.
+      parameters:
+        - $ref: "#/components/parameters/namespace"
+        - {name: method, in: path, required: true, description: A name such as Account.Balance., schema: {type: string}}
+        - {name: input, in: query, description: "JSON of the argument, or an array for several parameters.", schema: {type: string}}
+        - {name: wait, in: query, description: "Timeout of the read, of at most 10m. After this time the status is 504.", schema: {type: string, default: 30s}}
+      responses:
+        "200":
+          description: The result of the method.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Read"}}}
+        default: {$ref: "#/components/responses/Error"}
   /namespaces/{namespace}/variables/{key}:
     parameters:
       - $ref: "#/components/parameters/namespace"

@@ -29,7 +29,7 @@ func signatures(d *scheduler.Deployment) (list []*api.Signature) {
 		return nil
 	}
 	for _, s := range deploycheck.Signatures(description) {
-		list = append(list, &api.Signature{Method: s.Method, Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic})
+		list = append(list, &api.Signature{Method: s.Method, Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic, Read: s.Read})
 	}
 	return list
 }

@@ -22,6 +22,7 @@ type Metrics struct {
 	registry  *prometheus.Registry
 	tasks     *taskCounters
 	calls     *callCounters
+	reads     *readCounters
 	logWrites prometheus.Histogram
 	scrapers  *scrapers
 }
@@ -33,6 +34,7 @@ func NewMetrics(collect func(Scrape)) *Metrics {
 		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
 		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
 	})}
+	m.reads = newReadCounters(r)
 	r.MustRegister(m.logWrites, scrapeFunc(collect), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }

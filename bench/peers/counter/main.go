@@ -31,6 +31,9 @@ func (c Counter) Slow(ctx restate.ObjectContext, n int) (int, error) {
 	return c.Add(ctx, n)
 }
 
+// Get is a shared handler that returns the sum.
+func (Counter) Get(ctx restate.ObjectSharedContext) (int, error) { return restate.Get[int](ctx, "n") }
+
 func main() {
 	slog.SetLogLoggerLevel(slog.LevelError)
 	log.Fatal(server.NewRestate().Bind(restate.Reflect(Counter{})).Start(context.Background(), os.Args[1]))

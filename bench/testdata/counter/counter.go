@@ -17,3 +17,8 @@ func (c *Counter) Slow(n int) int {
 	time.Sleep(200 * time.Millisecond)
 	return c.Add(n)
 }
+
+// Get returns the sum.
+//
+//farm:read
+func (c *Counter) Get() int { return c.N }

@@ -18,7 +18,12 @@ const build = "BUILD"
 
 var errDeclined = errors.New("declined")
 
-type Object struct{ Log []string }
+type Object struct {
+	Log []string
+
+	N       int    // of Count
+	Padding []byte // makes a counter large
+}
 
 // phase returns how far the harness has come with its deployments.
 func phase() int {
@@ -35,9 +40,32 @@ func phase() int {
 
 // note adds a line, and returns its number.
 func (o *Object) note(method string, op int) int {
-	o.Log = append(o.Log, fmt.Sprintf("%s %d %s/%s %d", method, op, build, farm.Arg("edition"), phase()))
+	o.Log = append(o.Log, line(method, op))
 	return len(o.Log)
 }
+
+func line(method string, op int) string {
+	return fmt.Sprintf("%s %d %s/%s %d", method, op, build, farm.Arg("edition"), phase())
+}
+
+// Count adds no line, because the check of linearizability covers it.
+func (o *Object) Count(padding int) int {
+	if len(o.Padding) != padding {
+		o.Padding = make([]byte, padding)
+	}
+	o.N++
+	return o.N
+}
+
+type Sight struct {
+	N    int
+	Line string
+}
+
+// Peek returns the counter, and the line that it would add to the log.
+//
+//farm:read
+func (o *Object) Peek(op int) Sight { return Sight{o.N, line("Peek", op)} }
 
 func after(ms int) farm.Message {
 	return farm.To(farm.Namespace()).After(time.Duration(ms) * time.Millisecond)

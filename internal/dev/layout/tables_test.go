@@ -80,7 +80,7 @@ var groups = []place{
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: ".", uses: []string{"internal/run/program/host", "internal/base/text/plainjson"}, tests: []string{"engine/cell"}},
-	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"},
+	{pkg: "farmtest", uses: []string{"internal/program/schema", "internal/run/program/host", "internal/work/names"},
 		tests: []string{"api", "internal/taskopts", "replica/apiconv", "replica/validate", "scheduler"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
@@ -90,9 +90,10 @@ var places = []place{
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
 	{pkg: "replica/internal/copies", uses: nodePart("store", "raftstore", "peers", "folder")},
 	{pkg: "replica/internal/membership", uses: nodePart("store", "raftstore", "peers", "security", "folder", "copies")},
-	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch"), "internal/leaderstream")},
+	{pkg: "replica/internal/reads", uses: append(nodePart("store"), "internal/program/schema", "internal/run/program/deploycheck")},
+	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch", "reads"), "internal/leaderstream")},
 	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
-	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "values", "watch", "dispatch", "route"), "namespace")},
+	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "values", "watch", "dispatch", "route", "reads"), "namespace")},
 	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value", "internal/run/program/deploycheck"), tests: []string{"tasks", "internal/run/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},

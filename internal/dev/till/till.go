@@ -26,7 +26,9 @@ type Slip struct {
 // NewSlip returns a slip with a serial number.
 func NewSlip(text string, serial int64) Slip { return Slip{Text: text, serial: serial} }
 
-// Add adds an amount, and returns the balance.
+// Add adds an amount, and returns the balance. With the amount 0 it only reads.
+//
+//farm:read
 func (t *Till) Add(amount int) int {
 	t.Balance += amount
 	return t.Balance
@@ -50,12 +52,16 @@ func (t *Till) File(s Slip) int {
 }
 
 // Last returns the newest slip.
+//
+//farm:read
 func (t *Till) Last() Slip { return t.slips[len(t.slips)-1] }
 
 // Print writes a file with the name of the namespace.
 func (t *Till) Print() error { return os.WriteFile("receipt", []byte(farm.Namespace()), 0o666) }
 
 // Refuse returns an error that repeats a text.
+//
+//farm:read
 func (t *Till) Refuse(text string, times int) error { return errors.New(strings.Repeat(text, times)) }
 
 // Jam panics.

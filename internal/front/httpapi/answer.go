@@ -46,6 +46,9 @@ func (l *largeValues) takeFrom(answer any) any {
 	case view.VariableJSON:
 		l.take(&a.Value)
 		return a
+	case view.ReadJSON:
+		l.take(&a.Value)
+		return a
 	case view.TaskJSON:
 		l.take(&a.Value)
 		a.Results = slices.Clone(a.Results)

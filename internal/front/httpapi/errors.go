@@ -16,7 +16,7 @@ type ErrorAnswer struct {
 
 // ErrorDetail is the reason why a request failed.
 type ErrorDetail struct {
-	Kind    string `json:"kind" about:"invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal"`
+	Kind    string `json:"kind" about:"invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal; for a read also error or failed"`
 	Message string `json:"message" about:"text for people"`
 	Code    string `json:"code,omitempty" about:"for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context or fold-types"`
 }

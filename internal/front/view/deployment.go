@@ -14,6 +14,7 @@ type DeploymentJSON struct {
 	Pattern string `json:"pattern" about:"namespaces that run its program"`
 	DeployedVersionJSON
 	Signatures map[string]string     `json:"signatures,omitempty" about:"parameters and results of each method; not in deployment list"`
+	Reads      []string              `json:"reads,omitempty" about:"methods that permit reads; not in deployment list"`
 	Earlier    []DeployedVersionJSON `json:"earlier,omitempty" about:"kept versions before it, the newest first; only in deployment show"`
 	Unchanged  bool                  `json:"unchanged,omitempty" about:"whether the deployment had this program and these settings already"`
 	Warnings   []string              `json:"warnings,omitempty" about:"warnings of the check"`
@@ -46,6 +47,7 @@ type DeployedVersionJSON struct {
 // Deployment returns the JSON form of a deployment.
 func Deployment(i *tasks.DeploymentInfo) DeploymentJSON {
 	d := DeploymentJSON{Pattern: i.Pattern, DeployedVersionJSON: deployedVersion(i), Unchanged: i.Unchanged, Warnings: i.Warnings, Overridden: i.Overridden}
+	d.Reads = Reads(i)
 	d.Signatures = map[string]string{}
 	for method, s := range i.Signatures {
 		d.Signatures[method] = s.Text

@@ -3,6 +3,9 @@ package schema
 // DescribeCall is the function with which each program that has methods returns its Description.
 const DescribeCall = "farm_describe"
 
+// ReadMark is the line in the comment of a method that permits reads.
+const ReadMark = "//farm:read"
+
 // Format is the Description.Format that this version writes. A further field needs a new number only if a reader that
 // ignores the field could accept a harmful change.
 const Format = 1
@@ -52,6 +55,8 @@ type Method struct {
 	// The descriptions of release 0.7 lack the following fields.
 	Results   []Ref  `json:",omitempty"` // without a final error
 	Signature string `json:",omitempty"` // for people, such as "(n int) error". The client adds it
+	// Read reports whether the source has ReadMark above the method. The client adds it.
+	Read bool `json:",omitempty"`
 }
 
 // Kind is the way in which the values of a type are stored. A predeclared type such as int32 has its name.

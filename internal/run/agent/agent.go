@@ -217,6 +217,7 @@ func (g *Agent) tick(now time.Time) {
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.returnPooled(now)
+	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	g.Dispatch()
 	g.mu.Unlock()
 	for _, s := range g.services {

@@ -26,6 +26,7 @@ func (g session) Connected() *api.Hello {
 	g.tracker.FillHello(h)
 	h.Patience = int64(g.cfg.Patience)
 	h.Paced = true
+	h.ReadSlots = g.readSlots()
 	h.Host = g.cfg.Host
 	h.Lifetime = g.lifetime()
 	return h
@@ -40,6 +41,7 @@ func (g session) Disconnected() {
 		g.awaySince = time.Now()
 	}
 	g.outbox.Close()
+	g.tracker.EndReads()
 	g.signalDrain()
 }
 
@@ -63,6 +65,9 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 	}
 	for _, ns := range g.tracker.TakeFetches() {
 		g.loops.Go(func() { g.fetchLargeItems(g.ctx, ns) })
+	}
+	for _, ns := range g.tracker.TakeCopyFetches() {
+		g.loops.Go(func() { g.fetchForReads(g.ctx, ns) })
 	}
 	g.Dispatch()
 	return ok

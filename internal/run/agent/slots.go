@@ -16,10 +16,12 @@ import (
 // caller must hold the lock.
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
+	g.startReads() // first, because the end of their turn lets a call start
 	g.startAttempts()
 	for _, p := range g.tracker.Pools() {
 		g.startPooled(p)
 	}
+	g.startReads() // the start of a call permits the next turn
 	g.followLast()
 	g.signalUploads()
 	g.signalDrain()
@@ -128,13 +130,17 @@ func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why 
 // Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The
 // caller must hold the lock, and then call Dispatch.
 func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
+	if a.IsRead() {
+		g.finishRead(a, r)
+		return
+	}
 	g.vacate(a)
 	g.tracker.Finish(a, r, time.Now())
 }
 
 // Return is like Finish, but gives the attempt back to the leader, which costs no retry.
 func (g *Agent) Return(a *attempts.Attempt) {
-	if a.State == attempts.Running {
+	if a.State == attempts.Running && !a.IsRead() {
 		g.tracker.Return(a)
 	}
 	g.Finish(a, attempts.Report{})

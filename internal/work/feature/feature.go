@@ -73,6 +73,7 @@ const (
 	Following    // a submission can name the task that it follows
 
 	DistantTimes // start times and deadlines can be a hundred years away
+	Reads        // deployed methods can run without a task
 	Sources      // tasks record why they exist, and whether a client waits
 
 	count
@@ -149,6 +150,7 @@ var table = [count]struct {
 	Following:    {level: 8},
 
 	DistantTimes: {9, "a later time needs", ""},
+	Reads:        {9, "reads of objects need", "make an ordinary call"},
 	Sources:      {9, "the sources of tasks need", ""},
 }
 

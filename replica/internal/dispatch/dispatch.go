@@ -13,6 +13,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
+	"farm/replica/internal/reads"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -41,7 +42,8 @@ type Dispatcher struct {
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
 
-	slow slow.Watch
+	slow  slow.Watch
+	Reads *reads.Table
 
 	refused atomic.Uint64 // late reports that were refused since the process started
 	// withdrawn counts the attempts that workers held when they connected, although the
@@ -73,6 +75,8 @@ type Tracer interface {
 func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, logtypes.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
+	d.Reads = reads.New(st)
+	st.ReadInputs = d.Reads.Inputs
 	d.roster.Delays = d.delays
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.NodeEnded = newNodeProbe(st, life).ended
@@ -110,6 +114,7 @@ func (d *Dispatcher) Applied(a store.Applied) {
 		d.calendarMoved.Store(true)
 	}
 	d.store.Clock.FollowState(a.State)
+	d.Reads.Applied(a.Effects)
 	d.nextDeadline.Store(a.State.NextDeadline())
 	d.nextSchedule.Store(a.State.NextSchedule())
 	d.full.Store(a.State.Full() != "")
@@ -169,6 +174,7 @@ func (d *Dispatcher) run(ctx context.Context) {
 		if n%clockTicks == 0 {
 			d.store.FSM.View(d.store.Clock.FollowState) // Applied is not called for a snapshot from another node
 		}
+		d.Reads.Review(time.Now())
 		if !d.store.Leads() {
 			checks = leaseClock{last: time.Now()}
 			continue

@@ -22,6 +22,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"
+	"farm/replica/internal/reads"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -60,6 +61,7 @@ func (d *Dispatcher) Attach(g streams.Worker) error {
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
+	d.Reads.Disconnect(x.reader)
 	d.noteHangUp(g.Context(), x, hello)
 	d.streamBroke(x)
 	if errors.Is(context.Cause(ctx), leases.ErrStopped) {
@@ -142,6 +144,7 @@ type session struct {
 	d      *Dispatcher
 	token  string // token of a worker that is no node, or empty
 	cancel context.CancelCauseFunc
+	reader *reads.Worker
 
 	lastWholeMessage time.Time   // when the newest message arrived; the dispatcher's mu protects it
 	handling         atomic.Bool // the leader handles a message, and reads no further one
@@ -169,6 +172,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	x.lastWholeMessage = time.Now()
 	x.RecordMessage(m, x.lastWholeMessage)
 	d.mu.Unlock()
+	m.Completes = d.Reads.TakeReports(x.reader, m.Completes)
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
 		d.hub.AddOutput(o)
@@ -303,6 +307,7 @@ func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 		defer d.mu.Unlock()
 		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
 			d.withdrawn.Add(uint64(x.RevokedAtStart()))
+			x.reader = d.Reads.Connect(h, x.Push)
 		}
 	})
 	return x, err

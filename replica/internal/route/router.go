@@ -290,6 +290,8 @@ func (n *Router) authorize(calls []*Call, leads bool) []*Call {
 // isRead reports whether a call only reads.
 func isRead(c *api.Call) bool {
 	switch c.Op.(type) {
+	case *api.Call_ReadObject:
+		return true
 	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
 		return true
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity, *api.Call_CountCalls, *api.Call_ListChanges, *api.Call_CheckCode:

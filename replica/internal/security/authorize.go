@@ -101,6 +101,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read}
 	case *api.Call_ListMethods:
 		return rule{right: read | scheduler.MayCall, namespace: op.ListMethods.GetNamespace()}
+	case *api.Call_ReadObject: // it runs code, so it needs the right of a call; readObject checks the method
+		return rule{right: run | scheduler.MayCall, namespace: op.ReadObject.GetNamespace()}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 

@@ -52,13 +52,15 @@ func (n *Guard) busyWorker(token string, named []string) (name string, err error
 			return
 		}
 		var w *scheduler.Worker
+		var read []string
 		if len(named) == 1 {
 			w = s.Worker(named[0])
+			read, _ = n.store.ReadInputs.Of(named[0])
 		}
 		switch {
 		case !n.store.Leads():
 			err = status.Errorf(codes.Unavailable, "node %s is not the leader", n.store.ID)
-		case w == nil || w.By != token || w.Assigned() == 0:
+		case w == nil || w.By != token || w.Assigned()+len(read) == 0:
 			err = status.Errorf(codes.PermissionDenied, "token %s can transfer chunks only for a worker of its own that has a task", token)
 		default:
 			name = w.ID

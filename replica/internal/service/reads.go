@@ -17,6 +17,8 @@ func (n *Service) Read(c *route.Call) {
 		n.wait(c, op.Wait)
 	case *api.Call_Get:
 		n.getVariable(c, op.Get)
+	case *api.Call_ReadObject:
+		n.readObject(c, op.ReadObject)
 	case *api.Call_ReadVariables:
 		n.readVariables(c, op.ReadVariables)
 	case *api.Call_ListNamespaces:

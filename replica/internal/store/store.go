@@ -14,6 +14,8 @@ import (
 
 // Store is this node's copy of the log and the state.
 type Store struct {
+	ReadInputs ReadInputs // set by the dispatcher
+
 	ID       string
 	Instance string // random number of the data folder
 	InMemory bool   // the node has no data folder, see package memnode

@@ -6,7 +6,7 @@ import (
 	"farm/scheduler"
 )
 
-// OfWorker reports for each of the chunks whether a task that is assigned to a worker refers to it.
+// OfWorker reports for each of the chunks whether a task or read that is assigned to a worker refers to it.
 func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
 	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}, attached: map[*chunk.Manifest]bool{}}
 	for _, h := range hashes {
@@ -18,7 +18,7 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 			if f.left == 0 {
 				break
 			}
-			f.inAttachments(s, t)
+			f.inEachOnce(s.AttachmentsOf(t).Manifests())
 			f.inResults(s, t)
 			for _, m := range s.FilesOfCheckpoints(t.ID) {
 				f.in(m)
@@ -29,6 +29,9 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 				f.inNamespaces(past, t.Namespaces(), map[string]bool{})
 			}
 		}
+		read, manifests := n.store.ReadInputs.Of(worker)
+		f.inEachOnce(manifests)
+		f.inNamespaces(s, read, f.scanned)
 	})
 	return f.found
 }
@@ -57,9 +60,9 @@ func (f *chunkFinder) in(m *chunk.Manifest) {
 	}
 }
 
-// inAttachments looks in the program and the files of a task. The tasks of a job share their manifests.
-func (f *chunkFinder) inAttachments(s *scheduler.State, t *scheduler.TaskRecord) {
-	for _, m := range s.AttachmentsOf(t).Manifests() {
+// inEachOnce looks in manifests that many tasks or reads can share.
+func (f *chunkFinder) inEachOnce(manifests []*chunk.Manifest) {
+	for _, m := range manifests {
 		if !f.attached[m] {
 			f.attached[m] = true
 			f.in(m)

@@ -15,6 +15,7 @@ type Origin struct {
 	Commit     string
 	Signatures map[string]string
 	Removers   []string
+	Reads      []string
 	Tags       []string
 }
 
@@ -22,7 +23,7 @@ type Origin struct {
 func (p *Program) Origin(ctx context.Context) Origin { return p.source.origin(ctx, p) }
 
 func (s loadedSource) origin(ctx context.Context, p *Program) Origin {
-	o := Origin{Commit: s.Commit(ctx), Signatures: s.Signatures(), Removers: s.Removers(ctx), Tags: s.Tags()}
+	o := Origin{Commit: s.Commit(ctx), Signatures: s.Signatures(), Removers: s.Removers(ctx), Reads: s.Reads(), Tags: s.Tags()}
 	if o.Commit != "" && !s.stillGives(ctx, p) { // the folder has changed since the build
 		o.Commit = ""
 	}

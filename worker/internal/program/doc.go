@@ -37,6 +37,8 @@
 //
 // A deployment with slots of its own gets further processes while its calls wait, as far as the memory holds them (slots.go).
 //
+// A read runs like a call, but on a copy of the committed namespace, and its report has only the result (read.go).
+//
 // # Trust
 //
 // A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only

@@ -203,6 +203,11 @@ func (c *exchange) awaitReady() error {
 
 // handle handles a frame that precedes the response.
 func (c *exchange) handle(t byte, body []byte) error {
+	if c.attempt.IsRead() {
+		if refused, err := c.refuseWrite(t, body); refused {
+			return err
+		}
+	}
 	switch t {
 	case protocol.FrameProgress:
 		return c.attempt.SendProgress(body)

@@ -155,7 +155,10 @@ func (x *execution) run() {
 // keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
 // report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
-	if x.method != nil {
+	if x.attempt.IsRead() {
+		p.receiver.settleRead(x.method, x.attempt.Namespace)
+		x.share(p)
+	} else if x.method != nil {
 		p.receiver.settle(x.method, x.attempt.Namespace, applied)
 		x.share(p)
 	}

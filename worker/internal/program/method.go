@@ -53,6 +53,7 @@ type methodCall struct {
 	answer       string        // the error for the caller of a deployed method, see protocol.Response.Answer
 	object       uint64        // the number for a new receiver
 	costly       bool          // as in the receiver that a new one replaces
+	forbidden    string        // the first thing that a read has done beyond reading
 }
 
 // receiver is what the worker knows about one namespace in one process.
@@ -64,6 +65,7 @@ type receiver struct {
 	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
 	bound        bool
 	declarations uint64
+	boundByRead  bool // a read commits no declarations, so the next call must bind again
 	object
 }
 
@@ -80,6 +82,7 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.identity.deployment = x.attempt.Assign.Deployment
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: x.attempt.Assign.MayRemove}
 	x.request.Method.MayRenumber = x.attempt.Assign.MayRenumber
+	x.request.Method.Read = x.attempt.IsRead()
 	describeTies(x.request.Method, x.attempt.Assign)
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
@@ -112,11 +115,13 @@ func (c *exchange) beginCall() {
 	m, r := c.method, c.receiver
 	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
 	m.patched, m.removes, m.answer = nil, false, ""
+	m.forbidden = ""
 	if c.knowsObjects {
 		c.request.Method.Object = r.number
 	}
 	m.findLacking(r)
-	c.request.Method.Current = r.bound && r.declarations == m.declarations && len(m.lacking) == 0
+	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead())
+	c.request.Method.Current = isBound && r.declarations == m.declarations && len(m.lacking) == 0
 }
 
 // handleMethod is handle for the frames that only a method can send.
@@ -161,6 +166,7 @@ func (c *exchange) bind(description []byte) error {
 	}
 	before := r.binding.Types
 	r.binding, r.bound = schema.Binding{}, false
+	r.boundByRead = false
 	var err error
 	r.binding, err = c.findBinding(description)
 	if f := runner.Blame(err); f != nil {
@@ -195,7 +201,7 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 		return frame.ErrInvalid
 	}
 	m := c.method
-	m.succeeded = resp.Results[0].Error == ""
+	m.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
 	m.removes = m.removes && m.succeeded
 	if resp.Answer && c.request.Method.Answers() {
 		m.answer = text.Valid(resp.Results[0].Error)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/kinds"
 	"farm/internal/work/slow"
 )
 
@@ -16,7 +17,7 @@ import (
 const (
 	// maxSharedBytes is the size of the largest namespace that shares its process. Decoding more can take longer than the
 	// start of a process.
-	maxSharedBytes = 1 << 20
+	maxSharedBytes = kinds.SmallObjectBytes
 	// objectBytes is what an object counts beside its items, for its records in the worker and in the process.
 	objectBytes = 4 << 10
 	// cachePart divides Limits.CacheBytes to give the greatest size of all objects.
@@ -69,6 +70,7 @@ func (o *objects) add(r *receiver, p *process) {
 		o.byNamespace = map[*attempts.CachedNamespace]*receiver{}
 	}
 	ns := r.namespace
+	o.forget(ns) // two reads can have run at the same time
 	o.byNamespace[ns] = r
 	if ns.OnRemove == nil {
 		ns.OnRemove = o.forget

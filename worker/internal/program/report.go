@@ -20,6 +20,9 @@ import (
 // of a success can cause an error.
 func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	a := &x.attempt
+	if a.IsRead() {
+		return x.reportRead(f), nil
+	}
 	r := a.NewReport()
 	if f == nil {
 		f = x.fillResults(r.Outcome)

@@ -87,6 +87,9 @@ func (a *actions) show(i *tasks.DeploymentInfo) {
 			line("signature", name+s.Text)
 		}
 	}
+	for _, name := range view.Reads(i) {
+		line("read", name)
+	}
 	for _, earlier := range i.Earlier {
 		parts := []string{"version " + view.VersionText(earlier), view.Time(earlier.Created), earlier.Source}
 		if earlier.By != "" {

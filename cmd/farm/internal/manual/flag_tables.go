@@ -39,7 +39,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"exec", "Placement", "addr cpus memory resource label duration"},
 	{"exec", "Queues", "queue key priority"},
 
-	{"call", "Starting and waiting", "detach messages delay at"},
+	{"call", "Starting and waiting", "read detach messages delay at"},
 	{"call", "Duplicates", "id resume unique unique-while"},
 	{"call", "Outputs", "keep json o"},
 	{"call", "Failures", "retries backoff backoff-max timeout deadline"},
@@ -118,6 +118,7 @@ var mainFlags = []flagText{
 	{"exec", "detach", "print the IDs of the tasks instead of waiting"},
 
 	{"call", "id", "name the call, so that a repetition has no effect"},
+	{"call", "read", "only read, without waiting for other calls"},
 	{"call", "messages", "also wait for the messages that the method sends"},
 	{"call", "detach", "print the ID of the task instead of waiting"},
 

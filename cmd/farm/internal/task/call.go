@@ -28,17 +28,24 @@ func (a *actions) callCommand() *cli.Command {
 	isOther := func(f cli.Flag) bool { return !slices.Contains(strings.Fields(callFlags), f.Names()[0]) }
 	flags := slices.DeleteFunc(append(o.flags(), o.stepFlags()...), isOther)
 	cmdline.Reword(flags, "timeout", ", and no limit for a command", "")
+	read := &cli.BoolFlag{Name: "read", Usage: "run a method with the mark //farm:read at once, without a task"}
 	return &cli.Command{
 		Name: "call", Usage: "call a deployed method, and print its result", UsageText: "farm call [flags] NS METHOD [ARG...]",
 		Description: "METHOD is a name such as Account.Pay. If the deployment names its type, Pay is enough. Give one ARG for each parameter. " +
 			"A parameter of a string type gets its ARG exactly as it is. Every other ARG is JSON, such as 30, true or '{\"Seat\": 7}'. " +
-			"If the method returns an error, farm prints it and exits with 1.\n\n" + connect.SelectionHelp,
-		Flags: cmdline.ClientFlags(flags...),
+			"If the method returns an error, farm prints it and exits with 1.\n\n" + readHelp + "\n\n" + connect.SelectionHelp,
+		Flags: cmdline.ClientFlags(append(flags, read)...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
 			if args[0] == "" {
 				return cmdline.UsageErrorf("call: the name of the namespace is empty")
 			}
 			o.read(c)
+			if c.Bool(read.Name) {
+				if err := checkReadFlags(c, flags); err != nil {
+					return err
+				}
+				return a.runRead(c.Context, &o, args[0], args[1], args[2:])
+			}
 			return a.runCall(c.Context, &o, args[0], args[1], args[2:])
 		}),
 	}
@@ -50,7 +57,11 @@ func (a *actions) runCall(ctx context.Context, o *submitOptions, selection, meth
 		return err
 	}
 	defer conn.Close()
-	call, err := callInGroup(ctx, conn, selection, method, words)
+	namespaces, err := namespacesOf(ctx, conn, selection)
+	if err != nil {
+		return err
+	}
+	call, err := callInGroup(ctx, conn, namespaces, method, words)
 	if err != nil {
 		return err
 	}
@@ -70,16 +81,21 @@ type methodCall struct {
 	input  json.RawMessage // nil for a method without parameters
 }
 
-// callInGroup reads the words of a call with the signatures of the deployments in a selection, which must agree.
-func callInGroup(ctx context.Context, conn *connect.Connection, selection, method string, words []string) (call methodCall, err error) {
-	namespaces := []string{selection}
-	if tasks.IsSelection(selection) {
-		group, err := conn.Select(ctx, selection)
-		if err != nil {
-			return call, err
-		}
-		namespaces = slices.Clone(group.Names())
+// namespacesOf returns the namespaces of a selection or of a single name.
+func namespacesOf(ctx context.Context, conn *connect.Connection, selection string) ([]string, error) {
+	if !tasks.IsSelection(selection) {
+		return []string{selection}, nil
 	}
+	group, err := conn.Select(ctx, selection)
+	if err != nil {
+		return nil, err
+	}
+	return group.Names(), nil
+}
+
+// callInGroup reads the words of a call with the signatures of the namespaces' deployments, which must agree.
+func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
+	namespaces = slices.Clone(namespaces)
 	for len(namespaces) > 0 {
 		d, err := conn.DeployedMethods(ctx, namespaces[0])
 		if err != nil {

@@ -61,6 +61,8 @@ type Attempt struct {
 	stopped      bool       // the leader has asked to stop it
 	saves        bool       // it has sent a checkpoint
 
+	readOf *readCopy // nil unless it is a read
+
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
 	follower *Attempt  // transaction that waits for this one, see series.go
 	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series

@@ -16,4 +16,10 @@
 //
 // The tracker keeps no namespaces for transactions. A transaction that follows another one
 // gets them from the report of that one (series.go).
+//
+// # Reads
+//
+// A read is an attempt without a task. It must see nothing uncommitted, so it runs on a separate
+// copy of its namespace (readcopies.go). Reads have their own slots (reads.go), and take turns with
+// the calls of a large namespace (readturns.go).
 package attempts

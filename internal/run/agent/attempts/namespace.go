@@ -41,6 +41,7 @@ type CachedNamespace struct {
 	blockedBy *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
 	waitsIn   *slotQueue // nil unless it waits for a slot
 	queuedAt  time.Time  // time when it entered the slot queue
+	lent      bool       // reads have the turn, see readturns.go
 }
 
 // ItemDelta contains the changed and the deleted items of a namespace. Delete is sorted.
@@ -63,7 +64,7 @@ func (ns *CachedNamespace) inUse() bool {
 
 // canStart reports whether the first waiting attempt can start.
 func (ns *CachedNamespace) canStart() bool {
-	return len(ns.queue) > 0 && ns.running == nil && ns.blockedBy == nil && len(ns.missing) == 0
+	return len(ns.queue) > 0 && ns.running == nil && ns.blockedBy == nil && len(ns.missing) == 0 && !ns.lent
 }
 
 // insert adds an attempt to the queue at the position that the leader's order demands.
@@ -89,7 +90,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 			return false
 		}
 	case ns == nil:
-		ns = &CachedNamespace{Name: in.Namespace}
+		ns = &CachedNamespace{Name: in.Namespace, lent: t.reads.haveTurn(in.Namespace)}
 		if !t.load(ns, in) {
 			return false
 		}

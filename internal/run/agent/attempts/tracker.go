@@ -50,6 +50,7 @@ type Tracker struct {
 	lastContent uint64
 	calls       []*CheckpointCall // in the order of their numbers
 	lastCall    uint64            // number of the newest one
+	reads       reads
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -114,7 +115,12 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	t.now = now
 	switch do := i.Do.(type) {
 	case *api.Instruction_Assign:
-		return t.assign(do.Assign)
+		if do.Assign.Read == 0 {
+			return t.assign(do.Assign)
+		}
+		t.assignRead(do.Assign)
+	case *api.Instruction_EndRead:
+		t.endRead(t.reads.byNumber[do.EndRead])
 	case *api.Instruction_Settled:
 		t.settle(t.attempts[keyOf(do.Settled)], do.Settled.GetVersion())
 	case *api.Instruction_Voided:
@@ -210,6 +216,9 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 	}
 	if ns.blockedBy == a {
 		ns.blockedBy = nil
+	}
+	if len(ns.unsettled) == 0 && version == ns.Version+1 {
+		t.followCommit(ns)
 	}
 	t.enqueue(ns)
 }

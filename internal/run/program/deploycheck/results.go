@@ -6,13 +6,17 @@ import (
 	"farm/internal/program/schema"
 )
 
-// changedResults returns a warning for each method of both structs whose new result harms the callers of the old one. now can be nil.
+// changedResults returns a warning for each method of both structs whose new result or missing mark harms the
+// callers of the old one. now can be nil.
 func changedResults(d *schema.Description, old schema.Struct, now *schema.Struct) (warnings []string) {
 	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
 		return nil
 	}
 	for _, was := range old.Methods {
 		m := methodNamed(now, was.Name)
+		if m != nil && was.Read && !m.Read {
+			warnings = append(warnings, fmt.Sprintf("%s.%s has lost the line %s, so farm refuses its reads", old.Name, was.Name, schema.ReadMark))
+		}
 		if m == nil || len(was.Results) == 0 { // a caller that expects no result ignores a new one
 			continue
 		}

@@ -14,6 +14,7 @@ type Signature struct {
 	IsString     []bool
 	Nullable     []bool
 	Variadic     bool
+	Read         bool
 }
 
 // Signatures describes the methods that a deployment serves.
@@ -31,7 +32,7 @@ func Signatures(d *schema.Description) (list []Signature) {
 var nullableKinds = []schema.Kind{schema.KindPointer, schema.KindSlice, schema.KindMap, schema.KindInterface}
 
 func signatureOf(d *schema.Description, receiver string, m schema.Method) Signature {
-	s := Signature{Method: receiver + "." + m.Name, Variadic: m.Variadic && len(m.Params) > 0}
+	s := Signature{Method: receiver + "." + m.Name, Variadic: m.Variadic && len(m.Params) > 0, Read: m.Read}
 	var texts []string
 	for i, ref := range m.Params {
 		t, dots := d.Types[ref], ""
@@ -51,6 +52,15 @@ func AddSignatures(d *schema.Description, texts map[string]string) {
 	for _, s := range d.Structs {
 		for i, m := range s.Methods {
 			s.Methods[i].Signature = texts[s.Name+"."+m.Name]
+		}
+	}
+}
+
+// MarkReads permits reads of the methods with the given names, such as Account.Balance.
+func MarkReads(d *schema.Description, methods []string) {
+	for _, s := range d.Structs {
+		for i, m := range s.Methods {
+			s.Methods[i].Read = slices.Contains(methods, s.Name+"."+m.Name)
 		}
 	}
 }

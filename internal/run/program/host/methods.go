@@ -76,18 +76,20 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	resp.Answer = req.Method.Answers() && (misfit != nil || c.returnedError)
 	quiet := s.goroutines.awaitEnd()
 	resp.Lingering = req.Method.Object != 0 && !quiet
+	hasWritten := req.Method.Read && quiet && object.reportChanges()
 	switch {
 	case r.Error != "":
 	case !quiet:
 		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
 	case task.removesNamespace():
 		worker.send(protocol.FrameRemove, emptyBody)
+	case req.Method.Read:
 	default:
 		if err := object.store(); err != nil {
 			r = protocol.Result{Error: clip(err.Error())}
 		}
 	}
-	object.failed = r.Error != "" || task.removesNamespace()
+	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
 	object.measure()
 	dirty := s.checkFolder(task, true)
 	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
@@ -119,7 +121,10 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	} else if req.Method.Object != 0 {
 		c.encodeResult = c.encodeAndWarn
 	}
-	return c, object.load(req.Method)
+	if err := object.load(req.Method); err != nil {
+		return nil, err
+	}
+	return c, object.prepareComparison(req.Method.Read)
 }
 
 // isQuiet reports whether all other goroutines belong to Go or to this package.

@@ -159,3 +159,10 @@ func (r *Recording) Contents() (sent []Sent, removed bool) {
 	defer r.mu.Unlock()
 	return r.sent, r.removed
 }
+
+// IsEmpty reports whether the method has done nothing that a recording notes.
+func (r *Recording) IsEmpty() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.sent)+len(r.ended) == 0 && !r.removed
+}

@@ -31,6 +31,8 @@ type state struct {
 	bound   int                   // number of types in the last schema
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
+
+	converted map[string]unitHash // by first names; nil unless a read has run since the last decoding and the last call
 }
 
 // newReceiver plans the type of a receiver.
@@ -115,14 +117,14 @@ func (s *state) doubtfulRoots() []value.Root {
 	return slices.DeleteFunc(slices.Clone(s.Roots), func(root value.Root) bool { return slices.Contains(unchanged, root.Name) })
 }
 
-// alteredFields returns the fields that differ from their units. The last call must have stored them.
+// alteredFields returns the fields that differ from their units. The last call must have stored them, or have been a read.
 func (s *state) alteredFields() (names []string) {
 	s.gauge.BeforeStoring()
 	roots := s.doubtfulRoots()
 	units, _ := s.Codec.Encode(roots) // after an error, no field has a unit that vouches for it
 	for _, root := range roots {
 		i := slices.IndexFunc(units, func(u value.Unit) bool { return slices.Contains(u.Names, root.Name) })
-		if i < 0 || !s.hasUnit(units[i]) {
+		if i < 0 || !s.isAsLoaded(units[i]) {
 			names = append(names, root.Name)
 		}
 	}
@@ -180,6 +182,7 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 
 // decode sets the stale fields from their units. It empties all caches, because these can depend on any field.
 func (s *state) decode(stale map[string]bool) error {
+	s.converted = nil
 	all := !s.ClearCaches()
 	var units []value.Unit
 	for _, root := range s.Roots {

@@ -2,6 +2,7 @@ package host
 
 import (
 	"reflect"
+	"slices"
 
 	"farm/namespace/value"
 )
@@ -46,4 +47,18 @@ func (o *TestObject) Load() error {
 		}
 	}
 	return nil
+}
+
+// Changed calls f, and returns the stored fields that it has changed.
+func (o *TestObject) Changed(f func()) (fields []string) {
+	before, _ := o.receiver.Codec.Encode(o.receiver.Roots) // Store has reported any error
+	f()
+	after, _ := o.receiver.Codec.Encode(o.receiver.Roots) // after an error, all fields count
+	for _, u := range before {
+		hash := hashOf(u)
+		if !slices.ContainsFunc(after, func(other value.Unit) bool { return hashOf(other) == hash }) {
+			fields = append(fields, u.Names...)
+		}
+	}
+	return fields
 }

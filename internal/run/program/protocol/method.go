@@ -31,6 +31,10 @@ type Method struct {
 
 	MayRenumber bool // as in api.Assign
 
+	// Read asks the process to store nothing. If the method changes fields, one FrameStore without
+	// data names them.
+	Read bool
+
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool
 	IsRequest bool
@@ -85,6 +89,16 @@ func (m *Method) readObject(in *wire.Reader) {
 	for range in.Count() {
 		m.Forget = append(m.Forget, in.Uint())
 	}
+}
+
+// readMark stands for Method.Read. The deployments of earlier programs have no method that permits reads.
+const readMark = 12
+
+func (m *Method) appendRead(b []byte) []byte {
+	if m == nil || !m.Read {
+		return b
+	}
+	return append(b, readMark)
 }
 
 // Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.

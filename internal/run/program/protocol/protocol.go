@@ -173,7 +173,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
-	return r.Method.appendTies(b)
+	return r.Method.appendRead(r.Method.appendTies(b))
 }
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
@@ -225,6 +225,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.readEncoded(in)
 	r.Method.readObject(in)
 	r.Method.readTies(in)
+	if r.Method != nil {
+		r.Method.Read = skipMark(in, readMark)
+	}
 	return r, in.Err()
 }
 

@@ -1,0 +1,87 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"farm/internal/run/agent/attempts"
+	"farm/internal/work/kinds"
+)
+
+// Reads of deployed objects take no ordinary slot, so a busy worker still answers them. For the same
+// reason, the processors and the memory of their deployment limit them, but are not booked. A unit
+// such as a GPU cannot be shared, so a read that needs one waits, and lets attempts go first.
+
+// copiesPart divides Config.CacheBytes to give the further memory for the copies that reads use.
+const copiesPart = 4
+
+// readSlots returns api.Hello.ReadSlots. The caller must hold the lock.
+func (g *Agent) readSlots() uint32 {
+	if g.executors[kinds.Program] == nil || g.cfg.Chunks == nil || g.cfg.IsLast != nil {
+		return 0
+	}
+	return uint32(g.tracker.ReadSlots())
+}
+
+// startReads starts the reads that can run. The caller must hold the lock.
+func (g *Agent) startReads() {
+	if !g.tracker.HasReads() {
+		return
+	}
+	now := time.Now()
+	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
+	g.tracker.StartReads(now, g.startRead)
+}
+
+// startRead returns the started execution of a read, or nil if the read must wait.
+func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
+	request := requestOf(a)
+	needsUnits := len(request.Counted) > 0
+	if needsUnits && (g.blocked || !g.bookings.fits(a)) {
+		return nil
+	}
+	x := g.executors[kinds.Program].Prepare(a)
+	if x == nil {
+		return nil
+	}
+	if needsUnits {
+		g.bookings.book(a)
+	} else if !request.None() {
+		g.bookings.grants[a] = Grant{Amounts: request}
+	}
+	x.Start(a)
+	return x
+}
+
+// finishRead is Finish for a read.
+func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
+	if len(requestOf(a).Counted) > 0 {
+		g.bookings.release(a)
+	} else {
+		delete(g.bookings.grants, a)
+	}
+	g.tracker.FinishRead(a, r)
+}
+
+// fetchForReads is fetchLargeItems for a copy. After an error the leader sends the reads again, with
+// the present version of the namespace.
+func (g *Agent) fetchForReads(ctx context.Context, ns *attempts.CachedNamespace) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	defer g.Dispatch()
+	for {
+		key, m := g.tracker.NextMissingInCopy(ns)
+		if m == nil {
+			return
+		}
+		g.mu.Unlock()
+		b, err := g.fetchForStart(ctx, key, m)
+		g.mu.Lock()
+		if err != nil {
+			g.tracker.DropCopy(ns, fmt.Sprintf("cannot fetch %s: %v", key, err))
+			return
+		}
+		g.tracker.SetFetched(ns, key, m, b)
+	}
+}

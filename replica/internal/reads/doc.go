@@ -1,0 +1,13 @@
+// Package reads lets the leader run deployed methods without the log.
+//
+// A read arrives after a read barrier, so the state has every change that was acknowledged before
+// the read began. The [Table] sends a worker the method, the present version of the code, and the
+// items of that state, as far as the worker's copy lacks them. The worker never chooses the fields
+// from its own uncommitted work. So the answer is linearizable whichever worker gives it, and
+// whether or not the object moves or the leader is deposed meanwhile.
+//
+// The table starts a read again if its worker is lost or returns it, and if the deployment has a
+// new version when the answer arrives. The package stores nothing, and proposes no command.
+//
+// The lock of the state comes before the lock of the table.
+package reads

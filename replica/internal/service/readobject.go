@@ -1,0 +1,35 @@
+package service
+
+import (
+	"farm/api"
+	"farm/replica/internal/reads"
+	"farm/replica/internal/route"
+	"farm/replica/internal/security"
+	"farm/scheduler"
+)
+
+// readObject lets a worker run a deployed method on the present state.
+func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
+	if c.Stale {
+		c.Fail(api.Code_INVALID, "the read of an object cannot be stale")
+		return
+	}
+	if security.OnlyCalls(c.Limited) {
+		if r := c.Limited.CoversMethod(q.GetMethod()); r.Code != scheduler.OK {
+			c.Refuse(r)
+			return
+		}
+	}
+	c.FreeRoom() // reads have limits of their own, and must not keep calls out
+	done := func(outcome *api.Task, refusal *api.Error) {
+		switch {
+		case refusal == nil:
+			c.Reply(&api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: outcome}})
+		case refusal.Code == api.Code_NOT_LEADER:
+			n.router.Forward(c)
+		default:
+			c.FailWith(refusal)
+		}
+	}
+	n.dispatch.Reads.Start(reads.Request{ReadObject: q, By: c.By, Abandoned: c.Stream.IsClosed, Done: done})
+}

@@ -1,0 +1,238 @@
+package program_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"farm/internal/work/kinds"
+	"farm/tasks"
+	"farm/worker/internal/program/testdata/reads"
+)
+
+var shelves = builder("reads", "reads")
+
+// shelfSizes are those of an object in the log, of a small one in chunks, and of a large one.
+var shelfSizes = []int{8, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes}
+
+func (d deployed) put(name string, size int) (s reads.Sight) {
+	d.Helper()
+	info := d.finish(d.task(name, "Shelf.Put", size))
+	d.must(info.Err())
+	d.must(info.Decode(&s))
+	return s
+}
+
+func (d deployed) tryLook(name string) (s reads.Sight, err error) {
+	t := d.task(name, "Shelf.Look")
+	t.Timeout = kinds.MaxReadTimeout
+	info, err := d.ReadObject(d.Context(), t)
+	if err == nil {
+		err = info.Decode(&s)
+	}
+	return s, err
+}
+
+// look reads an object that has had n calls of Put.
+func (d deployed) look(name string, n int) reads.Sight {
+	d.Helper()
+	s, err := d.tryLook(name)
+	d.must(err)
+	if s.N != n || s.First != n {
+		d.Fatalf("a read of %s sees %+v, want %d", name, s, n)
+	}
+	return s
+}
+
+func (d deployed) expectRefusal(t tasks.Task, want error) {
+	d.Helper()
+	if _, err := d.ReadObject(d.Context(), t); !errors.Is(err, want) {
+		d.Errorf("a read of %s in %s ends with %v, want %v", t.Call, t.Namespace, err, want)
+	}
+}
+
+func TestReadThatWritesLeavesNoTrace(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, size := range shelfSizes {
+		name := fmt.Sprint(size)
+		d.put(name, size)
+		for i, c := range []struct{ deed, kind, text string }{
+			{"field", "not-allowed", "changed the field N"}, {"element", "not-allowed", "changed the field Data"},
+			{"field and error", "not-allowed", "changed the field N"}, {"error", "error", "declined"},
+			{"message", "not-allowed", "sent a message"}, {"task", "not-allowed", "sent a message"},
+			{"timer", "not-allowed", "cancelled a timer"}, {"removal", "not-allowed", "removed its namespace"}, {"panic", "panic", "on purpose"},
+		} {
+			offend := func() {
+				info, err := d.ReadObject(t.Context(), d.task(name, "Shelf.Do", c.deed))
+				if info == nil {
+					t.Fatal(err)
+				}
+				d.expectFailure(info, c.kind, c.text)
+			}
+			offend()
+			d.look(name, i+1)
+			offend()
+			if s := d.put(name, size); s.N != i+2 {
+				t.Fatalf("after a read with %s, a call sees %+v", c.deed, s)
+			}
+		}
+	}
+}
+
+// The oracle is a counter. Removals let an object reach the same version with another value.
+func TestReadsFollowEveryKindOfChange(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	random, ns := rand.New(rand.NewPCG(1, 2)), d.Namespace(d.prefix+"a")
+	for life := range 6 {
+		d.expectRefusal(d.task("a", "Shelf.Look"), tasks.ErrNotFound)
+		n := 10 * life
+		d.must(ns.Set(t.Context(), "N", int32(n)))
+		for range max(1, life-1) {
+			d.put("a", shelfSizes[random.IntN(len(shelfSizes))])
+			n++
+			d.look("a", n)
+		}
+		if life > 1 {
+			d.finish(tasks.Task{Namespace: ns.Name(), Source: "N++; Data[0]++"})
+			d.look("a", n+1)
+		}
+		d.must(ns.Drop(t.Context()))
+	}
+}
+
+func TestReadsBesideCallsAreLinearizable(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, size := range shelfSizes {
+		const calls = 20
+		name := fmt.Sprint(size)
+		first := d.put(name, size)
+		var known atomic.Int64 // a value that a client has seen
+		var readers sync.WaitGroup
+		for range 3 {
+			readers.Go(func() {
+				for s := first; s.N < calls; {
+					floor := known.Load()
+					var committed int
+					var err error
+					s, err = d.tryLook(name)
+					err = errors.Join(err, d.Namespace(d.prefix+name).Get(t.Context(), "N", &committed))
+					isPossible := int(floor) <= s.N && s.N <= committed && s.First == s.N
+					loadedTwice := size > kinds.SmallObjectBytes && s.Process != first.Process
+					if err != nil || !isPossible || loadedTwice {
+						t.Errorf("between %d and %d, a read sees %+v, %v; the first call saw %+v", floor, committed, s, err, first)
+						return
+					}
+					known.Store(int64(committed))
+				}
+			})
+		}
+		for range calls - 1 {
+			_, err := d.Submit(t.Context(), d.task(name, "Shelf.Put", size))
+			d.must(err)
+		}
+		readers.Wait()
+		if s := d.look(name, calls); size > kinds.SmallObjectBytes && s.Looks < calls {
+			t.Errorf("the large object has been decoded again: %+v", s)
+		}
+	}
+}
+
+func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	d.put("a", 1)
+	d.put("b", 1)
+	call, err := d.Submit(t.Context(), d.task("a", "Shelf.Do", "hang"))
+	d.must(err)
+	for info := (&tasks.Info{}); info.Progress == nil; time.Sleep(time.Millisecond) {
+		info, err = call.Get(t.Context())
+		d.must(err)
+	}
+	d.look("a", 1)
+	_, err = d.Cancel(t.Context(), call.ID)
+	d.must(err)
+
+	hang := d.task("a", "Shelf.Do", "hang")
+	hang.Timeout = 50 * time.Millisecond
+	d.expectRefusal(hang, tasks.ErrTimeout)
+
+	other, err := tasks.Options{Token: shared.farm.Token()}.Dial(t.Context(), shared.farm.Addrs()...)
+	d.must(err)
+	hang.Timeout = kinds.MaxReadTimeout
+	const limit = 2048
+	ends := make(chan error, limit+1)
+	for range cap(ends) {
+		go func() {
+			_, err := other.ReadObject(context.Background(), hang)
+			ends <- err
+		}()
+	}
+	if err := <-ends; !errors.Is(err, tasks.ErrNoRoom) {
+		t.Errorf("the read beyond the limit ends with %v", err)
+	}
+	d.put("a", 1)
+	other.Close()
+	for err = tasks.ErrNoRoom; errors.Is(err, tasks.ErrNoRoom); time.Sleep(time.Millisecond) {
+		_, err = d.tryLook("b")
+	}
+	d.look("a", 2)
+}
+
+func TestLimitsOfARead(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	d.put("a", 1)
+	d.expectRefusal(d.task("a", "Shelf.Put", 1), tasks.ErrConflict)
+	d.expectRefusal(d.task("a", "Shelf.Gone"), tasks.ErrNotFound)
+	d.expectRefusal(d.task("a/b", "Shelf.Look"), tasks.ErrInvalid)
+	d.expectRefusal(d.task("a", "Shelf.Do", strings.Repeat("x", kinds.MaxReadArguments)), tasks.ErrLimit)
+	const size = kinds.MaxReadResult - 100
+	info, err := d.ReadObject(t.Context(), d.task("a", "Shelf.Text", size))
+	d.must(err)
+	var text string
+	if err := info.Decode(&text); len(text) != size {
+		t.Errorf("the result has %d bytes, %v", len(text), err)
+	}
+	info, _ = d.ReadObject(t.Context(), d.task("a", "Shelf.Text", kinds.MaxReadResult))
+	d.expectFailure(info, "limit", "the limit for a read")
+}
+
+// The conversion of a field is no change, and the next call must still store it.
+func TestReadConvertsTheFieldsOfAnEarlierVersion(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, size := range shelfSizes {
+		d.put(fmt.Sprint(size), size)
+		d.look(fmt.Sprint(size), 1)
+	}
+	source, err := os.ReadFile("testdata/reads/reads.go")
+	d.must(err)
+	edit := strings.NewReplacer("int32", "int64; Added []string", "//farm:read\nfunc (s *Shelf) Text", "func (s *Shelf) Text")
+	dir := t.TempDir()
+	d.must(os.WriteFile(filepath.Join(dir, "reads.go"), []byte(edit.Replace(string(source))), 0o600))
+	d.must(os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module reads\n\ngo 1.26\n"), 0o600))
+	next, err := d.Build(t.Context(), dir, tasks.BuildOptions{})
+	d.must(err)
+	version, err := d.Deploy(t.Context(), tasks.Deployment{Pattern: d.prefix + "*", Program: next})
+	d.must(err)
+	if !strings.Contains(fmt.Sprint(version.Warnings), "Shelf.Text has lost the line //farm:read") {
+		t.Errorf("the deployment warns of %q", version.Warnings)
+	}
+	for _, size := range shelfSizes {
+		name := fmt.Sprint(size)
+		d.expectRefusal(d.task(name, "Shelf.Text", 1), tasks.ErrConflict)
+		d.look(name, 1)
+		info, _ := d.ReadObject(t.Context(), d.task(name, "Shelf.Do", "field"))
+		d.expectFailure(info, "not-allowed", "changed the field N,")
+		d.look(name, 1)
+		d.must(d.finish(d.task(name, "Shelf.Look")).Err())
+		if info := d.finish(tasks.Task{Namespace: d.prefix + name, Source: "N + int64(len(Added))"}); string(info.Value) != "1" {
+			t.Errorf("after the call, a cell gets %s, %v", info.Value, info.Err())
+		}
+	}
+}

@@ -1,0 +1,76 @@
+// Package reads has an object for the tests of reads. The tests make a second version by editing its text.
+package reads
+
+import (
+	"errors"
+	"os"
+	"time"
+
+	"farm"
+)
+
+type Shelf struct {
+	N     int32
+	Data  []byte
+	looks int `farm:"-"`
+}
+
+type Sight struct{ N, Size, First, Looks, Process int }
+
+// Put adds 1, and changes the data if there are any.
+func (s *Shelf) Put(size int) Sight {
+	if size != len(s.Data) {
+		s.Data = make([]byte, size)
+	}
+	s.N++
+	if size > 0 {
+		s.Data[0] = byte(s.N)
+	}
+	return s.Look()
+}
+
+//farm:read
+func (s *Shelf) Look() Sight {
+	s.looks++
+	out := Sight{N: int(s.N), Size: len(s.Data), Looks: s.looks, Process: os.Getpid()}
+	if len(s.Data) > 0 {
+		out.First = int(s.Data[0])
+	}
+	return out
+}
+
+//farm:read
+func (s *Shelf) Text(size int) string { return string(make([]byte, size)) }
+
+//farm:read
+func (s *Shelf) Do(deed string) error {
+	switch deed {
+	case "field":
+		s.N++
+	case "element":
+		s.Data[0]++
+	case "field and error":
+		s.N++
+		return errors.New("declined")
+	case "error":
+		return errors.New("declined")
+	case "message":
+		farm.To(farm.Namespace()).Reply((*Shelf).Hear).Send((*Shelf).Put, 0)
+	case "task":
+		farm.Submit(farm.Task{Namespace: farm.Namespace(), Source: "N++"})
+	case "timer":
+		farm.CancelTimer("alarm")
+	case "removal":
+		farm.RemoveNamespace()
+	case "panic":
+		s.N++
+		panic("on purpose")
+	case "hang":
+		s.N++
+		farm.Progress(1, 2)
+		time.Sleep(time.Hour)
+	}
+	return nil
+}
+
+func (s *Shelf) Hear(farm.Reply[Sight]) {}
