@@ -16,6 +16,7 @@ import (
 func TestReadsWaitForTheUpgrade(t *testing.T) {
 	needConfinement(t)
 	m := startMixed(t, released.Level8, "--allow", "programs")
+	m.secure()
 	dir := t.TempDir()
 	const source = "package meter\n\ntype Meter struct{ N int }\n\n//farm:read\nfunc (m *Meter) Add(n int) int { m.N += n; return m.N }\n"
 	m.must(os.WriteFile(filepath.Join(dir, "meter.go"), []byte(source), 0o600))
@@ -46,13 +47,13 @@ func TestReadsWaitForTheUpgrade(t *testing.T) {
 
 	status, err := m.Status(m.ctx)
 	m.must(err)
-	drainNodes := func(undo bool) {
-		for _, w := range status.Workers {
-			_, err := m.DrainWorker(m.ctx, w.ID, undo)
-			m.must(err)
-		}
+	for _, w := range status.Workers {
+		_, err := m.DrainWorker(m.ctx, w.ID, false)
+		m.must(err)
 	}
-	drainNodes(false)
+	token, _, err := m.CreateToken(m.ctx, tasks.TokenOptions{Role: tasks.RoleWorker})
+	m.must(err)
+	m.must(os.WriteFile(filepath.Join(m.dir, "worker.token"), []byte(token), 0o600))
 	defer m.join(side{name: "old", binary: m.old})()
 	_, err = m.command(m.old, "call", "meter-1", "Meter.Add", "1")
 	m.must(err)
@@ -61,7 +62,7 @@ func TestReadsWaitForTheUpgrade(t *testing.T) {
 	if _, err := m.ReadObject(m.ctx, brief); err == nil || !strings.Contains(err.Error(), "no connected worker of this release") {
 		t.Errorf("with an old worker, a read ends with %v", err)
 	}
-	drainNodes(true)
+	defer m.join(side{name: "new", binary: current})() // it must get the program without a task
 	expectSum("6")
 	m.compare()
 }

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
-	"go/build"
 	"go/parser"
 	"go/token"
 	"maps"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"runtime"
@@ -81,11 +81,11 @@ func hasMark(receiver reflect.Type, name string) (bool, error) {
 	}
 	path, line := runtime.FuncForPC(m.Func.Pointer()).FileLine(m.Func.Pointer())
 	if !filepath.IsAbs(path) { // -trimpath
-		p, err := build.Import(strings.TrimSuffix(receiver.PkgPath(), "_test"), ".", build.FindOnly)
+		dir, err := exec.Command("go", "list", "-find", "-f", "{{.Dir}}", strings.TrimSuffix(receiver.PkgPath(), "_test")).Output()
 		if err != nil {
 			return false, err
 		}
-		path = filepath.Join(p.Dir, filepath.Base(path))
+		path = filepath.Join(strings.TrimSpace(string(dir)), filepath.Base(path))
 	}
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, path, nil, parser.ParseComments|parser.SkipObjectResolution)

@@ -24,9 +24,9 @@ func (s *settings) compareReads(ctx context.Context) error {
 	return s.compareCounters(ctx, "reads", "reads of objects per second", readLoads)
 }
 
-// compareCounters runs the case with the given name.
+// compareCounters runs the case with the given name. Two builds of farm need no Restate.
 func (s *settings) compareCounters(ctx context.Context, name, title string, loads []load) error {
-	if s.restate == "" {
+	if s.restate == "" && len(s.farms) < 2 {
 		return errors.New("-restate must name bin/restate-server of the npm package @restatedev/restate-server-linux-x64")
 	}
 	counter := os.Getenv(counterVariable)
@@ -39,14 +39,17 @@ func (s *settings) compareCounters(ctx context.Context, name, title string, load
 	}
 	t := newTable(title, titles...)
 	for round := range s.rounds {
-		rates, err := s.measureRestate(ctx, filepath.Join(s.dir, fmt.Sprint("restate", round)), counter, loads)
-		if err != nil {
-			return err
+		if s.restate != "" {
+			rates, err := s.measureRestate(ctx, filepath.Join(s.dir, fmt.Sprint("restate", round)), counter, loads)
+			if err != nil {
+				return err
+			}
+			t.add("Restate", rates...)
 		}
-		t.add("Restate", rates...)
 		for i, farm := range s.farms {
 			c := contender{build: farm, dir: filepath.Join(s.dir, fmt.Sprint("farm", i, "-", round))}
-			if rates, err = c.measureObjects(ctx, loads); err != nil {
+			rates, err := c.measureObjects(ctx, loads)
+			if err != nil {
 				return err
 			}
 			t.add(farm.name, rates...)

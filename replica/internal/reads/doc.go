@@ -6,8 +6,8 @@
 // from its own uncommitted work. So the answer is linearizable whichever worker gives it, and
 // whether or not the object moves or the leader is deposed meanwhile.
 //
-// The table starts a read again if its worker is lost or returns it, and if the deployment has a
-// new version when the answer arrives. The package stores nothing, and proposes no command.
+// The table starts a read again if its worker is lost or returns it, and if the deployment gets a
+// new version before the answer arrives. The package stores nothing, and proposes no command.
 //
 // The lock of the state comes before the lock of the table.
 package reads

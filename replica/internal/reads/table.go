@@ -163,8 +163,8 @@ func (t *Table) setUse(r *read, now use) {
 	}
 }
 
-// Review ends the reads that are late or abandoned, and places those without a living worker. The
-// node calls it regularly, also while it does not lead.
+// Review ends the reads that are late or abandoned, and places those with a lost worker or old code.
+// The node calls it regularly, also while it does not lead.
 func (t *Table) Review(now time.Time) {
 	t.mu.Lock()
 	idle := len(t.open) == 0
@@ -181,12 +181,17 @@ func (t *Table) Review(now time.Time) {
 				t.refuse(r, r.lateness())
 			case !t.store.Leads():
 				t.refuse(r, errs.API(api.Code_NOT_LEADER, "node %s is not the leader", t.store.ID))
-			case r.worker == nil || t.connected(s.Worker(r.worker.id)) != r.worker:
+			case r.worker == nil || t.connected(s.Worker(r.worker.id)) != r.worker || r.hasOldCode(s):
 				r.withdraw()
 				t.place(s, r)
 			}
 		}
 	})
+}
+
+// hasOldCode reports whether the deployment has changed since the read was placed.
+func (r *read) hasOldCode(s *scheduler.State) bool {
+	return s.DeploymentOf(r.Namespace) != r.version.Deployment
 }
 
 func (r *read) lateness() *api.Error {

@@ -139,7 +139,7 @@ func (t *Table) takeReport(s *scheduler.State, r *read, c *api.Complete) {
 	r.worker, r.unfit = nil, nil
 	switch c.Ending {
 	case api.Ending_SUCCESS, api.Ending_FAILURE, api.Ending_PERMANENT:
-		if s.DeploymentOf(r.Namespace) == r.version.Deployment { // old code could have seen the fields of new code
+		if !r.hasOldCode(s) { // old code could have seen the fields of new code
 			t.answer(r, r.outcomeOf(c, w.id))
 			return
 		}

@@ -68,7 +68,7 @@ func TestReadThatWritesLeavesNoTrace(t *testing.T) {
 			{"field", "not-allowed", "changed the field N"}, {"element", "not-allowed", "changed the field Data"},
 			{"field and error", "not-allowed", "changed the field N"}, {"error", "error", "declined"},
 			{"message", "not-allowed", "sent a message"}, {"task", "not-allowed", "sent a message"},
-			{"timer", "not-allowed", "cancelled a timer"}, {"removal", "not-allowed", "removed its namespace"}, {"panic", "panic", "on purpose"},
+			{"timer", "not-allowed", "cancelled a timer"}, {"removal", "not-allowed", "removed its namespace"}, {"panic", "call", "panic: on purpose"},
 		} {
 			offend := func() {
 				info, err := d.ReadObject(t.Context(), d.task(name, "Shelf.Do", c.deed))
@@ -163,7 +163,9 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 	hang.Timeout = 50 * time.Millisecond
 	d.expectRefusal(hang, tasks.ErrTimeout)
 
-	other, err := tasks.Options{Token: shared.farm.Token()}.Dial(t.Context(), shared.farm.Addrs()...)
+	token, _, err := d.CreateToken(t.Context(), tasks.TokenOptions{Role: tasks.RoleCall})
+	d.must(err)
+	other, err := tasks.Options{Token: token}.Dial(t.Context(), shared.farm.Addrs()...)
 	d.must(err)
 	hang.Timeout = kinds.MaxReadTimeout
 	const limit = 2048
@@ -178,10 +180,8 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 		t.Errorf("the read beyond the limit ends with %v", err)
 	}
 	d.put("a", 1)
+	d.look("b", 1)
 	other.Close()
-	for err = tasks.ErrNoRoom; errors.Is(err, tasks.ErrNoRoom); time.Sleep(time.Millisecond) {
-		_, err = d.tryLook("b")
-	}
 	d.look("a", 2)
 }
 

@@ -34,7 +34,7 @@ func (r *reader) read(namespace string, load *api.Load) {
 func (r *reader) expectReads(want string) (started []*Attempt) {
 	r.t.Helper()
 	got := ""
-	r.StartReads(time.Time{}, func(a *Attempt) Execution {
+	r.StartReads(time.Unix(1, 0), func(a *Attempt) Execution {
 		started = append(started, a)
 		got += fmt.Sprintf("%s%s", a.Namespace.Name, a.Namespace.Items["v/n"])
 		return noExecution{}
