@@ -103,7 +103,7 @@ func (a *objectAudit) checkReads() (reads int) {
 	return reads
 }
 
-// peekOldLeader is readOldLeader for objects. The old leader and its own worker still have the old sums.
+// peekOldLeader is readOldLeader for objects. The state of the old leader still has the old sums.
 func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	old, err := x.awaitLeader(ctx)
 	if err != nil {

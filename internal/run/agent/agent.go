@@ -100,6 +100,8 @@ type Agent struct {
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 	ticker    ticker
 	absence   absence
+
+	awaitsSlowRead bool // a timer will call passSlowReads
 }
 
 // New returns an agent without executors. It does nothing before Run.

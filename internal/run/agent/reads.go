@@ -31,7 +31,18 @@ func (g *Agent) startReads() {
 	}
 	now := time.Now()
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
-	g.tracker.StartReads(now, g.startRead)
+	if again := g.tracker.StartReads(now, g.startRead); again && !g.awaitsSlowRead {
+		g.awaitsSlowRead = true
+		time.AfterFunc(attempts.SlowRead, g.passSlowReads)
+	}
+}
+
+// passSlowReads starts further reads beside those that have turned out to be slow.
+func (g *Agent) passSlowReads() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.awaitsSlowRead = false
+	g.Dispatch()
 }
 
 // startRead returns the started execution of a read, or nil if the read must wait.

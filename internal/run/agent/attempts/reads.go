@@ -12,12 +12,18 @@ import (
 // minReadSlots lets even a worker with one slot answer quick reads beside a slow one.
 const minReadSlots = 4
 
+// SlowRead is the time after which a running read lets a further one start. Until then, only as many
+// reads run as the worker has ordinary slots. More quick reads would only compete for the processors,
+// and their objects would keep moving between the processes.
+const SlowRead = 10 * time.Millisecond
+
 // reads has the reads of the present stream. The leader limits their number and their time.
 type reads struct {
 	byNumber map[uint64]*Attempt
-	running  int         // including the discarded reads that have not ended
+	running  []*Attempt  // in the order of their starts, including the discarded reads that have not ended
 	line     []*readCopy // copies that wait for a slot; each returns to the end after one read
 	turns    []*readCopy // large copies that have the turn
+	held     int         // reports since the last one that could not wait
 
 	copies  map[string]*readCopy
 	recent  list.List // of *readCopy, the most recently used one first
@@ -72,19 +78,22 @@ func (r *reads) enqueue(c *readCopy) {
 func (t *Tracker) HasReads() bool { return len(t.reads.line)+len(t.reads.turns) > 0 }
 
 // StartReads starts the reads that can run. start returns the execution that it has started, or
-// nil if the read must wait.
-func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) {
+// nil if the read must wait. StartReads reports whether the caller must call it again after SlowRead.
+func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (again bool) {
 	t.now = now
 	r := &t.reads
 	r.turns = slices.DeleteFunc(r.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
-	for passed := 0; passed < len(r.line) && r.running < t.ReadSlots(); {
+	for passed := 0; passed < len(r.line) && len(r.running) < t.ReadSlots(); {
+		if i := len(r.running) - max(t.slots, 1); i >= 0 && now.Sub(r.running[i].Started) < SlowRead {
+			return true
+		}
 		c := r.line[0]
 		r.line[0] = nil
 		r.line, c.inLine = r.line[1:], false
 		started := false
 		if c.isLarge() {
 			t.takeTurn(c, start)
-		} else if c.active < t.ReadSlots()/2 {
+		} else if t.mayShareSlots(c) {
 			started = t.startRead(c, start)
 		}
 		r.enqueue(c)
@@ -94,6 +103,7 @@ func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) {
 			passed++
 		}
 	}
+	return false
 }
 
 // startRead starts the first read of a copy if it can, and reports whether it has.
@@ -111,14 +121,14 @@ func (t *Tracker) startRead(c *readCopy, start func(*Attempt) Execution) bool {
 	c.waiting[0] = nil
 	c.waiting = c.waiting[1:]
 	c.active++
-	t.reads.running++
+	t.reads.running = append(t.reads.running, a)
 	return true
 }
 
 // FinishRead is Finish for a read. An empty report returns the read to the leader.
 func (t *Tracker) FinishRead(a *Attempt, r Report) {
 	a.readOf.active--
-	t.reads.running--
+	t.reads.running = slices.DeleteFunc(t.reads.running, func(b *Attempt) bool { return a == b })
 	r.release()
 	switch {
 	case a.State != Running:
@@ -127,10 +137,37 @@ func (t *Tracker) FinishRead(a *Attempt, r Report) {
 	default:
 		r.Read = a.Assign.Read
 		delete(t.reads.byNumber, r.Read)
-		t.out.Report(r.Complete)
+		t.reportRead(r.Complete)
 	}
 	a.State = Removed
 }
+
+// reportRead sends a report. A message costs more than a quick read, so reports wait for each other
+// while many further reads are ready to run.
+func (t *Tracker) reportRead(c *api.Complete) {
+	r := &t.reads
+	if time.Duration(c.Took) < SlowRead && t.hasReadyReads(t.ReadSlots()+2*r.held) {
+		r.held++
+		t.out.ReportSoon(c)
+		return
+	}
+	r.held = 0
+	t.out.Report(c)
+}
+
+// hasReadyReads reports whether at least n reads wait only for a slot.
+func (t *Tracker) hasReadyReads(n int) bool {
+	line := t.reads.line
+	for _, c := range line[:min(len(line), n)] {
+		if t.mayShareSlots(c) {
+			n -= len(c.waiting)
+		}
+	}
+	return n <= 0
+}
+
+// mayShareSlots reports whether a copy is small, and has less than its half of the slots.
+func (t *Tracker) mayShareSlots(c *readCopy) bool { return !c.isLarge() && c.active < t.ReadSlots()/2 }
 
 // endRead discards a read, which can be nil.
 func (t *Tracker) endRead(a *Attempt) {

@@ -12,8 +12,9 @@ import (
 // reader drives a tracker with calls and reads of the variable n.
 type reader struct {
 	*Tracker
-	t    *testing.T
-	last uint64
+	t     *testing.T
+	last  uint64
+	clock time.Time
 }
 
 type noExecution struct{}
@@ -34,7 +35,8 @@ func (r *reader) read(namespace string, load *api.Load) {
 func (r *reader) expectReads(want string) (started []*Attempt) {
 	r.t.Helper()
 	got := ""
-	r.StartReads(time.Unix(1, 0), func(a *Attempt) Execution {
+	r.clock = r.clock.Add(SlowRead)
+	r.StartReads(r.clock, func(a *Attempt) Execution {
 		started = append(started, a)
 		got += fmt.Sprintf("%s%s", a.Namespace.Name, a.Namespace.Items["v/n"])
 		return noExecution{}
@@ -73,12 +75,16 @@ func TestReadsOfOneObjectLeaveSlotsToOthers(t *testing.T) {
 	for range 10 {
 		r.read("a", firstVersion(0))
 	}
-	r.expectReads("a1a1")
+	r.expectReads("a1")
+	r.expectReads("a1")
+	r.expectReads("")
 	r.read("unknown", nil)
 	for _, name := range []string{"b", "b", "c", "d"} {
 		r.read(name, firstVersion(0))
 	}
-	r.expectReads("b1c1")
+	r.expectReads("b1")
+	r.expectReads("c1")
+	r.expectReads("")
 	r.runCall("2")
 }
 
