@@ -315,7 +315,7 @@ components:
       type: object
       required: [kind, message]
       properties:
-        kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal"}
+        kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal; for a read also error or failed"}
         message: {type: string, description: "text for people"}
         code: {type: string, description: "for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context or fold-types"}
     Failure:
@@ -497,6 +497,16 @@ components:
         done: {type: integer, format: int64, description: "finished amount"}
         total: {type: integer, format: int64, description: "total amount, if known"}
         message: {type: string, description: "description of the current step"}
+    Read:
+      type: object
+      required: [namespace, method, deployment_version]
+      properties:
+        namespace: {type: string, description: "name of the object"}
+        method: {type: string, description: "name such as Account.Total"}
+        deployment_version: {type: integer, format: int64, description: "version of the deployment that has run"}
+        value: {nullable: true, description: "result of the method, if it has one"}
+        stdout: {type: string, description: "beginning of its standard output"}
+        stderr: {type: string, description: "beginning of its standard error"}
     Result:
       type: object
       required: [position, task, state]

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/work/kinds"
+	"farm/internal/taskopts"
 	"farm/internal/work/names"
 )
 
@@ -84,7 +84,7 @@ var routes = []route{
 	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
 	{method: http.MethodPost, path: callPath, parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
-	{method: http.MethodGet, path: callPath, parameters: []string{"input", "wait"}, serve: readObject, wait: kinds.ReadTimeout, body: noBody},
+	{method: http.MethodGet, path: callPath, parameters: []string{"input", "wait"}, serve: readObject, wait: taskopts.ReadTimeout, body: noBody},
 	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
 	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
 }

@@ -1,12 +1,7 @@
 package kinds
 
-import "time"
-
 // Limits of the reads of deployed objects.
 const (
-	ReadTimeout    = 30 * time.Second // of a read that states none
-	MaxReadTimeout = 10 * time.Minute
-
 	MaxReadArguments = 128 << 10 // bytes
 	MaxReadResult    = 4 << 20   // bytes
 

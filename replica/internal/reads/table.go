@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/store"
@@ -101,7 +102,7 @@ func (t *Table) Start(q Request) {
 		q.Done(nil, refusal)
 		return
 	}
-	r := &read{Request: q, work: work, timeout: min(cmp.Or(time.Duration(q.Timeout), kinds.ReadTimeout), kinds.MaxReadTimeout)}
+	r := &read{Request: q, work: work, timeout: min(cmp.Or(time.Duration(q.Timeout), taskopts.ReadTimeout), taskopts.MaxReadTimeout)}
 	r.deadline = time.Now().Add(r.timeout)
 	if !t.update(func(s *scheduler.State) { t.place(s, r) }) {
 		q.Done(nil, errs.API(api.Code_UNAVAILABLE, "the node is stopping"))

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 	"farm/worker/internal/program/testdata/reads"
@@ -33,7 +34,7 @@ func (d deployed) put(name string, size int) (s reads.Sight) {
 
 func (d deployed) tryLook(name string) (s reads.Sight, err error) {
 	t := d.task(name, "Shelf.Look")
-	t.Timeout = kinds.MaxReadTimeout
+	t.Timeout = taskopts.MaxReadTimeout
 	info, err := d.ReadObject(d.Context(), t)
 	if err == nil {
 		err = info.Decode(&s)
@@ -167,7 +168,7 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 	d.must(err)
 	other, err := tasks.Options{Token: token}.Dial(t.Context(), shared.farm.Addrs()...)
 	d.must(err)
-	hang.Timeout = kinds.MaxReadTimeout
+	hang.Timeout = taskopts.MaxReadTimeout
 	const limit = 2048
 	ends := make(chan error, limit+1)
 	for range cap(ends) {
@@ -186,7 +187,7 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestLimitsOfARead(t *testing.T) {
-	d := use(t, shelves).deploy(tasks.Deployment{})
+	d := use(t, shelves).deploy(tasks.Deployment{CPUs: 1, Memory: 256 << 20})
 	d.put("a", 1)
 	d.expectRefusal(d.task("a", "Shelf.Put", 1), tasks.ErrConflict)
 	d.expectRefusal(d.task("a", "Shelf.Gone"), tasks.ErrNotFound)
