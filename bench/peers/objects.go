@@ -98,10 +98,29 @@ func (c contender) measureObjects(ctx context.Context, loads []load) ([]float64,
 	if err != nil {
 		return nil, err
 	}
-	server := counters{url: "http://127.0.0.1:7501/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token)), readVerb: http.MethodPost}
+	address, err := c.httpAddress()
+	if err != nil {
+		return nil, err
+	}
+	server := counters{url: "http://" + address + "/v1/namespaces/%s/call/Counter.%s", token: strings.TrimSpace(string(token)), readVerb: http.MethodPost}
 	help, _ := output(command(ctx, c.dir, c.path, "call", "--help")) // release 0.7 lacks the command
 	if strings.Contains(string(help), "--read") {
 		server.readVerb = http.MethodGet
 	}
 	return server.measure(ctx, loads)
+}
+
+// httpAddress returns the first HTTP address of "farm dev". That command avoids the ports of the user's other farms, also in a
+// network namespace.
+func (c contender) httpAddress() (string, error) {
+	log, err := os.ReadFile(filepath.Join(c.dir, "0.log"))
+	if err != nil {
+		return "", err
+	}
+	_, addresses, found := strings.Cut(string(log), "the HTTP API is at ")
+	if !found {
+		return "", fmt.Errorf("the farm names no HTTP address: %s", log)
+	}
+	first, _, _ := strings.Cut(addresses, ",")
+	return first, nil
 }
