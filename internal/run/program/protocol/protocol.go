@@ -181,7 +181,7 @@ func (r *Request) Append(b []byte) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
-	return b
+	return r.Method.appendRead(b)
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -238,6 +238,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.Method.readTies(in)
 	if skipMark(in, yieldMark) {
 		r.YieldAfter = time.Duration(in.Int())
+	}
+	if r.Method != nil {
+		r.Method.Read = skipMark(in, readMark)
 	}
 	return r, in.Err()
 }
