@@ -1,13 +1,19 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 )
+
+// readGrace lets the leader report the timeout of a read first, because only it knows the reason.
+const readGrace = time.Second
 
 // ReadObject runs a deployed method as a read. The method needs the line //farm:read in its comment. It
 // sees every change that was acknowledged before it began, and nothing uncommitted. It does not
@@ -29,6 +35,10 @@ func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Each leader counts the timeout from the start again, and nobody counts it during an election.
+	timeout := min(cmp.Or(max(t.Timeout, 0), taskopts.ReadTimeout), taskopts.MaxReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout+readGrace)
+	defer cancel()
 	if err := c.conn.Require(ctx, feature.Reads); err != nil {
 		return nil, err
 	}
