@@ -30,7 +30,7 @@ func readObject(c *call) error {
 	default:
 		t.Inputs = []json.RawMessage{input}
 	}
-	info, err := c.farm.ReadObject(c.ctx, t)
+	info, err := c.readWithinBudget(func() (*tasks.Info, error) { return c.farm.ReadObject(c.ctx, t) })
 	failure, failed := errors.AsType[*tasks.TaskError](err)
 	switch {
 	case failed && failure.Kind == kinds.ReturnedError: // writeError would reword the text
@@ -48,4 +48,23 @@ func readObject(c *call) error {
 		return err
 	}
 	return writeJSON(c.w, http.StatusOK, answer)
+}
+
+// readWithinBudget calls read, and reserves the memory for its result until the request ends.
+//
+// The size is only known when the result has arrived. If requests waited with their results, a thousand
+// slow clients could hold 4 GiB. So a request without memory drops its result, waits, and reads again.
+func (c *call) readWithinBudget(read func() (*tasks.Info, error)) (*tasks.Info, error) {
+	info, err := read()
+	if err != nil || len(info.Value) <= directBytes {
+		return info, err
+	}
+	c.releaseResult = c.budgets.results.budget.TryTake(c.token, int64(len(info.Value))*memoryPerResultByte)
+	if c.releaseResult != nil {
+		return info, nil
+	}
+	if err := c.reserveResult(kinds.MaxReadResult); err != nil { // the next result can be larger
+		return nil, err
+	}
+	return read()
 }
