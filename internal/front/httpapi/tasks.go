@@ -117,7 +117,9 @@ func (c *call) submit(t tasks.Task) error {
 	}
 	info.Duplicate = h.Duplicate
 	answer := view.Task(info)
-	answer.Existing = string(h.Existing)
+	if id != "" { // otherwise only this request can have created the task, before an election
+		answer.Existing = string(h.Existing)
+	}
 	if h.Duplicate {
 		return writeJSON(c.w, http.StatusOK, answer)
 	}
@@ -134,7 +136,8 @@ func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 		return c.farm.Submit(c.ctx, t)
 	}
 	// An election repeats an unanswered submission, which would run a task again that has already expired.
-	if t.Keep != 0 || len(c.body) > maxLingeringBody {
+	// The repetition also finds its own task, so the first request with an ID would look like a second one.
+	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
 		return c.farm.Submit(awaited.Context(c.ctx), t)
 	}
 	c.dropBody()
