@@ -253,6 +253,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 			s.touch(t)
 		}
 		t.Options.deployment = d
+		s.memory.backlogs.move(t)
 		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
 		s.placement.SetPool(&t.placing, t.deployedPool())
 		s.updateRequest(t)

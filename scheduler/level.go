@@ -324,6 +324,11 @@ const (
 	reportedRequests = 9
 	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
 	sparedTimers = 9
+	// ownStocks is the level from which each deployment has its own backlog, stocks have their own
+	// limit, and free memory ends a wait for it. See memory_backlog.go and memory_wait.go.
+	ownStocks = 9
+	// weighedChanges is the level from which portions count the bytes of namespaces. See portion_bytes.go.
+	weighedChanges = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -361,6 +366,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if before < servedCallers && s.Level >= servedCallers {
 		s.beginSides()
+	}
+	if before < ownStocks && s.Level >= ownStocks {
+		s.memory.backlogs.splitByDeployment(s.live.where((*TaskRecord).callsMethod))
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

@@ -14,7 +14,8 @@ import (
 //
 // At the limit the farm refuses the work of clients that would add to a backlog (memory_backlog.go). Accepted tasks can go on
 // adding subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
-// When the reserve is used up too, an attempt that would add to a backlog has no effect, and its task runs again later.
+// When the reserve is used up too, an attempt that would add to a backlog has no effect, and its task runs again later
+// (memory_wait.go).
 
 // SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
 type SetMemory struct {
@@ -42,6 +43,7 @@ type memoryAccount struct {
 	jobs   uint64                // bytes of the bodies of open jobs
 
 	backlogs backlogList
+	waits    memoryWaits
 
 	changed []*TaskRecord // tasks that the current command has touched
 }
@@ -59,7 +61,7 @@ func (m *memoryAccount) load(b []byte) error {
 func (m *memoryAccount) count(t *TaskRecord) {
 	var bytes, causeBytes uint64
 	if !t.State.Final() {
-		bytes, causeBytes = uint64(t.footprint()), uint64(listMemory(t.Causes))
+		bytes, causeBytes = uint64(t.footprint()), uint64(t.causeFootprint())
 	}
 	m.tasks = m.tasks - uint64(t.counted) + bytes
 	m.causes = m.causes - uint64(t.causeBytes) + causeBytes
@@ -143,7 +145,7 @@ func (t *TaskRecord) mustKeepOrder() bool {
 
 // memoryForOrdered refuses the report of a task that cannot wait for memory, once the account is far above its limit.
 func (s *State) memoryForOrdered(t *TaskRecord, c *Complete, children []*Submit) Result {
-	if !t.mustKeepOrder() || !s.outgrowsMemory(t, c, children) {
+	if !t.mustKeepOrder() || s.waitOfReport(t, c, children) == nil {
 		return Result{Code: OK}
 	}
 	isTooFar := s.isFarAboveLimit()
@@ -210,48 +212,6 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 		return true
 	}
 	return slices.ContainsFunc(c.Options.imports(), func(im Import) bool { return im.Written && stays(im.Name) })
-}
-
-// outgrowsMemory reports whether a successful report adds too much to take effect now.
-func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) bool {
-	if !s.reserveIsUsed() {
-		return false
-	}
-	namespaces := 0
-	if c.Access != nil {
-		for i := range c.Access.Writes {
-			if w := &c.Access.Writes[i]; !w.onlyDrops() && s.namespaces.get(w.Namespace) == nil {
-				namespaces++
-			}
-		}
-	}
-	if s.Level < ownBacklogs {
-		return len(children)+namespaces > 1 && !s.nextStageHasRoom(t)
-	}
-	return s.reportAddsToBacklog(t, s.withoutMovedTimers(t, children), namespaces)
-}
-
-// The wait of a task whose report has outgrown the memory doubles with each attempt, because a handler repeats its effects outside farm.
-const (
-	firstMemoryWait = 10 * second
-	memoryDoublings = 8
-)
-
-// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no retry.
-func (s *State) awaitMemory(t *TaskRecord) {
-	s.blocked.dropCondition(t)
-	s.revokeFollowers(t)
-	if s.endIfCancelling(t) {
-		return
-	}
-	cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
-	t.addCause(cause + s.blameBacklog(t.By))
-	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
-	t.ready = s.Clock
-	s.requeueWithSuccessors(t)
-	if n := s.namespaces.get(t.Home()); n != nil { // the holder's copy has the change
-		s.revokeNamespace(n)
-	}
 }
 
 // hurrySubtasks returns the subtasks of a report with the priority that they get. While the memory is full, several subtasks

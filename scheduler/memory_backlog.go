@@ -6,28 +6,34 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// From the level ownBacklogs on, a full account stops only the work that adds to a large backlog. A backlog is large if it
-// exceeds its equal share of an allowance. So the small ones together need little memory, however far others have filled the
-// account. A task that can start now adds to no backlog: one stuck namespace or key must not stop the others of its kind.
+// One dead worker can fill the account with its tasks. If the farm then refused all work, that
+// outage would stop every other service. So a full account stops only the work that adds to a large
+// backlog. A backlog is large if it exceeds its equal share of an allowance, so the small ones
+// together need little memory.
 //
-// The namespaces count as one more backlog, and so do the open jobs.
+// A stock is memory that a healthy service holds for long: its namespaces, and its sleeping timers.
+// A share would be far too small for that, so a stock can grow to half of the limit. For example,
+// mails fill the account of a shop with 50,000 customers. The farm refuses further mails, but takes
+// a new customer with its timer.
 
 const (
 	allowancePart = 8 // divides the limit to give the allowance
-	leastShares   = 8 // of the allowance, so that the first backlog leaves room for others
+	leastShares   = 8 // of the allowance, so that the first backlog leaves memory for others
+	stockPart     = 2 // divides the limit to give the size from which a stock is large
 
 	shortLine     = 16  // waiting tasks of a namespace behind which a task can still start now
 	fewCandidates = 256 // the same for the tasks that wait for its workers
 )
 
-// share returns the bytes from which a backlog is large. An upgrade or a smaller node can put the account far above its limit.
-// At twice the limit, all backlogs are large.
+// share returns the bytes from which a backlog is large. An upgrade or a smaller node can put the
+// account far above its limit. At twice the limit, all backlogs are large. Wanted failures do not
+// count for that, because only further work removes them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
 	limit := s.memory.limit.Bytes
-	if s.memoryOfWork() >= 2*limit {
+	if s.memoryOfWork()-s.retention.kept.wantedMemory >= 2*limit {
 		return 0
 	}
-	return limit / allowancePart / uint64(max(len(s.memory.backlogs.byKey), leastShares))
+	return limit / allowancePart / uint64(max(s.memory.backlogs.number, leastShares))
 }
 
 // isFarAboveLimit reports whether the account has passed its reserve by as much again.
@@ -36,22 +42,51 @@ func (s *State) isFarAboveLimit() bool {
 	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
+// spareIn returns the bytes that a backlog or stock can still take in a full account.
+func (s *State) spareIn(id backlogID) uint64 {
+	share, stock := s.share(), s.memory.limit.Bytes/stockPart
+	if s.isFarAboveLimit() {
+		stock = share
+	}
+	switch id.stock {
+	case namespaceStock:
+		return bytesBelow(stock, s.memoryOfNamespaces())
+	case failureStock:
+		return bytesBelow(stock, s.retention.kept.wantedMemory)
+	}
+	spare := bytesBelow(share, s.memory.backlogs.get(id).bytes)
+	all := s.memory.backlogs.get(backlogID{owner: id.owner, depth: allDepths})
+	if due := all.bytes - all.sleeping; id.owner.delayed && due < share {
+		spare = max(spare, bytesBelow(stock, all.bytes))
+	}
+	return spare
+}
+
+func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
+
 // addsToBacklog reports whether a command that needs memory must wait for it.
 func (s *State) addsToBacklog(c Command) bool {
 	if s.Level < ownBacklogs {
 		return true
 	}
+	var t *TaskRecord
 	switch c := c.(type) {
 	case *Submit:
-		return s.joinsBacklog(s.sketch(c, nil), false)
+		t = s.sketch(c, nil)
 	case *Retry:
-		return s.rejoinsBacklog(c.ID)
+		t = s.sketchOfRetry(c.ID)
 	case *Replace:
-		return s.rejoinsBacklog(c.Task)
+		t = s.sketchOfRetry(c.Task)
 	case *OpenJob:
 		return s.memoryOfJobs() >= s.share()
+	default:
+		return false
 	}
-	return false
+	if s.Level < ownStocks {
+		return s.joinedBacklog(t, false)
+	}
+	_, isLarge := s.largeBacklogOf(t, nil)
+	return isLarge
 }
 
 // sketch returns the fields of a submission's task that decide about its backlog. parent can be nil.
@@ -70,34 +105,44 @@ func (s *State) sketch(c *Submit, parent *TaskRecord) *TaskRecord {
 	return t
 }
 
-// rejoinsBacklog is joinsBacklog for a finished task that would run again.
-func (s *State) rejoinsBacklog(id string) bool {
+// sketchOfRetry is sketch for a finished task that would run again.
+func (s *State) sketchOfRetry(id string) *TaskRecord {
 	t := s.Task(id) // a copy
 	t.NotBefore = s.startOfRetry(t)
 	if t.callsMethod() {
 		t.Options.deployment = s.DeploymentOf(t.Namespace)
 	}
-	return s.joinsBacklog(t, false)
+	return t
 }
 
-// joinsBacklog reports whether a task that is not live yet would add to a large backlog.
-func (s *State) joinsBacklog(t *TaskRecord, continuesTimer bool) bool {
-	share := s.share()
-	isNew := func(name string) bool { return s.namespaces.get(name) == nil }
-	if s.memoryOfNamespaces() >= share && slices.ContainsFunc(t.placeNames(), isNew) {
-		return true
+// backlogOf returns the backlog that a task has or would join.
+func (s *State) backlogOf(t *TaskRecord) backlogID {
+	return backlogID{owner: s.memory.backlogs.keyOf(t), depth: min(t.Depth, deepestBacklog)}
+}
+
+// largeBacklogOf returns the large backlog or stock to which a new task would add. parent can be nil.
+func (s *State) largeBacklogOf(t, parent *TaskRecord) (id backlogID, found bool) {
+	id = backlogID{stock: namespaceStock}
+	if s.spareIn(id) == 0 && slices.ContainsFunc(t.placeNames(), s.namespaces.lacks) {
+		return id, true
 	}
-	b := s.memory.backlogs.of(t)
-	if t.startsLate() && !continuesTimer { // a new series will reach all depths, and nothing stops it then
-		b.bytes = s.memory.backlogs.atAllDepths(t.backlogKey(true))
+	id = s.backlogOf(t)
+	followsTimer := parent != nil && parent.startsLate()
+	if t.startsLate() && !followsTimer { // a new series will reach all depths, and nothing stops it then
+		id.depth = allDepths
 	}
-	if b.bytes < share {
-		return false
-	}
-	// In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task, but many of these are
-	// normal, and the new task may be the one that wakes them.
-	growsAfterStart := b.returned >= share || b.blocked >= s.memory.limit.Bytes/reservePart
-	return growsAfterStart || !s.canStartNow(t) || s.isFarAboveLimit()
+	return id, s.spareIn(id) == 0 && !s.passesBacklog(t)
+}
+
+// passesBacklog reports whether a new task would end without joining its large backlog. One stuck
+// namespace or key must not stop the others of its kind.
+//
+// In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task,
+// but many of these are normal, and the new task may be the one that wakes them.
+func (s *State) passesBacklog(t *TaskRecord) bool {
+	b := s.memory.backlogs.get(s.backlogOf(t))
+	growsAfterStart := b.returned >= s.share() || b.blocked >= s.memory.limit.Bytes/reservePart
+	return !growsAfterStart && s.canStartNow(t) && !s.isFarAboveLimit()
 }
 
 // canStartNow reports whether a new task would wait for at most a few others.
@@ -116,57 +161,35 @@ func (s *State) canStartNow(t *TaskRecord) bool {
 	return t.Kind != Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/taskMemory)+1))
 }
 
-// reportAddsToBacklog reports whether the success of a task would let the large backlogs grow, by its subtasks or by a number of
-// new namespaces. The end of the task makes room for its successor in a series.
-func (s *State) reportAddsToBacklog(t *TaskRecord, children []*Submit, namespaces int) bool {
-	added := 0
-	if s.memoryOfNamespaces() >= s.share() {
-		added = namespaces
+// largeBacklogOfReport returns a large backlog or stock that the success of a task would enlarge.
+//
+// The end of the task pays for one subtask. That is its successor in a series, such as the next
+// tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
+// pipeline can drain. With one share, clients would keep filling the pipeline.
+func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespaces int) (id backlogID, found bool) {
+	var large []backlogID
+	if stock := (backlogID{stock: namespaceStock}); s.spareIn(stock) == 0 {
+		large = slices.Repeat([]backlogID{stock}, namespaces)
 	}
-	// A task that leaves a backlog makes room for any other. That must not hold near the share, to which clients fill it again.
-	makesRoom := s.memory.backlogs.of(t).bytes >= 2*s.share()
-	roomIsTaken := false
-	lastTimer := s.lastTimerOf(t)
+	own, hasSuccessor := s.backlogOf(t), false
+	failures := backlogID{stock: failureStock}
+	isRepair := t.timing().request != nil // somebody has retried it
 	for _, c := range children {
 		child := s.sketch(c, t)
-		continuesTimer := s.continuesTimer(child, t, lastTimer)
-		isSuccessor := continuesTimer || child.backlogKey(false) == t.backlogKey(false)
-		if s.joinsBacklog(child, continuesTimer) {
-			added++
-			makesRoom = makesRoom || isSuccessor
-		} else if continuesTimer {
-			roomIsTaken = true
+		next := s.backlogOf(child)
+		continuesTimer := own.owner.delayed && next.owner == own.owner
+		switch id, isLarge := s.largeBacklogOf(child, t); {
+		case !hasSuccessor && (continuesTimer || isLarge && next == own):
+			hasSuccessor = true
+		case isLarge:
+			large = append(large, id)
+		case c.tie != nil && !isRepair && s.spareIn(failures) == 0:
+			large = append(large, failures)
 		}
 	}
-	if makesRoom && !roomIsTaken {
-		added--
+	paysForAny := !hasSuccessor && s.memory.backlogs.get(own).bytes >= 2*s.share()
+	if len(large) == 0 || len(large) == 1 && paysForAny {
+		return backlogID{}, false
 	}
-	return added > 0
-}
-
-// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have steps without a delay: a
-// message, or a start time that has passed.
-func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
-	for range deepestBacklog + 1 {
-		if t == nil || t.startsLate() {
-			return t
-		}
-		t = s.Task(t.Parent)
-	}
-	return nil
-}
-
-// continuesTimer reports whether a subtask is the next step of lastTimer, which can be nil. Only a direct successor of the
-// same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
-func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {
-	if lastTimer == nil || !child.startsLate() {
-		return false
-	}
-	key, lastKey := child.backlogKey(true), lastTimer.backlogKey(true)
-	key.depth = lastKey.depth
-	isDirect, isSameKind := parent == lastTimer, key == lastKey
-	if s.isFarAboveLimit() {
-		return isDirect && isSameKind
-	}
-	return isDirect || isSameKind
+	return large[0], true
 }

@@ -7,24 +7,37 @@ import (
 	"testing"
 )
 
-// checkBacklogs compares the backlogs with a count from the beginning.
+// checkBacklogs compares the backlogs and the waits for memory with a count from the beginning.
 func checkBacklogs(s *State) error {
-	want := map[backlogKey]backlog{}
+	want, got := map[backlogID]backlog{}, map[backlogID]backlog{}
+	waits := 0
 	for _, t := range s.tasks {
-		key := t.backlogKey(t.startsLate())
-		b := want[key]
-		b.key = key
-		b.tasks++
-		b.bytes += uint64(t.footprint())
-		if t.Blocked() {
-			b.blocked += uint64(t.footprint())
-		} else if t.State == Queued && t.Attempt > 0 {
-			b.returned += uint64(t.footprint())
+		own := s.backlogOf(t)
+		for _, id := range []backlogID{own, {owner: own.owner, depth: allDepths}} {
+			b := want[id]
+			b.add(1, uint64(t.footprint()), t.backlogPart())
+			want[id] = b
 		}
-		want[key] = b
+		if t.hasMemoryWait() && t.State == Queued {
+			waits++
+		}
 	}
-	if !maps.EqualFunc(want, s.memory.backlogs.byKey, func(a backlog, b *backlog) bool { return a == *b }) {
-		return fmt.Errorf("the backlogs are %v, want %v", s.memory.backlogs.byKey, want)
+	list := &s.memory.backlogs
+	for key, o := range list.byKey {
+		for depth, b := range o.byDepth {
+			if b != (backlog{}) {
+				got[backlogID{owner: key, depth: uint32(depth)}] = b
+			}
+		}
+	}
+	if !maps.Equal(got, want) || list.number != len(want)-len(list.byKey) {
+		return fmt.Errorf("the %d backlogs are %v, want %v", list.number, got, want)
+	}
+	for _, l := range s.memory.waits {
+		waits -= len(l.tasks)
+	}
+	if waits != 0 {
+		return fmt.Errorf("the lines for memory lack %d tasks", waits)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ const (
 
 // footprint returns the bytes that a live task counts in the account of memory. It reads only what the task's record has.
 func (t *TaskRecord) footprint() int {
-	n := taskMemory + textMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + allocated(len(t.Body)) + listMemory(t.Causes)
+	n := taskMemory + textMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + allocated(len(t.Body)) + t.causeFootprint()
 	for i := range t.Earlier {
 		n += elementMemory + allocated(len(t.Earlier[i].Outcome))
 	}
@@ -32,10 +32,18 @@ func (t *TaskRecord) footprint() int {
 	if t.history != nil {
 		n += elementMemory
 	}
-	if !t.Options.None() {
+	if !t.Options.noneButMemoryWait() {
 		n += t.Options.footprint()
 	}
 	return n
+}
+
+// causeFootprint returns the part of the footprint that explains earlier attempts, see memoryOfWork.
+func (t *TaskRecord) causeFootprint() int {
+	if t.hasMemoryWait() {
+		return listMemory(t.Causes) + partMemory
+	}
+	return listMemory(t.Causes)
 }
 
 func (o *TaskOptions) footprint() int {

@@ -16,7 +16,7 @@ func checkAccount(s *State) error {
 	var stages [countedStages]uint64
 	for _, t := range s.tasks {
 		tasks += uint64(t.footprint())
-		causes += uint64(listMemory(t.Causes))
+		causes += uint64(t.causeFootprint())
 		if t.Depth < countedStages {
 			stages[t.Depth] += uint64(t.footprint())
 		}

@@ -34,6 +34,10 @@ type namespaceStore struct {
 	largeOn    map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
 	largeBytes uint64              // size from which a namespace is large
 
+	// changedBytes grows with each record that apply and clear write or delete. It begins at 0 after
+	// Load, so rules use only differences. See portion_bytes.go.
+	changedBytes uint64
+
 	// Only queries read these indexes.
 	existing sorted.Map[string, struct{}] // names of the namespaces that exist
 	usage    namespaceUsage
@@ -78,6 +82,8 @@ func (n *NamespaceRecord) Queue() int { return len(n.tasks) }
 
 // get returns a namespace, or nil.
 func (d *namespaceStore) get(name string) *NamespaceRecord { return d.byName[name] }
+
+func (d *namespaceStore) lacks(name string) bool { return d.byName[name] == nil }
 
 // count returns the number of namespaces, including those that only have waiting tasks.
 func (d *namespaceStore) count() int { return len(d.byName) }
@@ -262,6 +268,7 @@ func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now in
 		n.countItem(it, 1)
 		d.rec.Put(itemKey(n.Name, it.Key), it.record(n.Version))
 	}
+	d.changedBytes += uint64(c.Size() + u.size + (u.changed+1)*recordBytes)
 	d.addUndo(n, u)
 	d.usage.countSize(n, before)
 	d.touch(n)
@@ -329,6 +336,7 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	var held []Item
 	d.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
+		d.changedBytes += uint64(len(rec) + recordBytes)
 		if rec[0] == partsVersion {
 			it, _ := readItem(rec)
 			held = append(held, it)
@@ -337,6 +345,7 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	})
 	d.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
+		d.changedBytes += uint64(len(rec) + recordBytes)
 		if rec[0] == partsVersion {
 			held = append(held, mustUndo(rec).previous...)
 		}

@@ -2,16 +2,21 @@ package scheduler
 
 import "slices"
 
-// One event can concern all live tasks: a common deadline, a cancelled job, a corrected calendar. A node must store all changes
-// of a log entry together, and has no memory for a second copy of its tasks. So from the level portions on, an entry does only
-// one portion of each chore. NextDeadline asks for further entries, and Advance continues.
+// One event can concern all live tasks: a common deadline, a cancelled job, a corrected calendar. A
+// node must store all changes of a log entry together, and has no memory for a second copy of its
+// tasks. So from the level portions on, an entry does only one portion of each kind of change, and
+// leaves the other changes pending. NextDeadline asks for further entries, and Advance continues.
 //
-// The rest of each chore follows from the records, so a replica that loads its state in between continues like the others.
-// Meanwhile mustHold keeps each task from starting whose fate depends on that rest.
+// For example, 100,000 mails reach their deadline at noon. The first entry after noon fails 2,000
+// of them, and each later entry fails 2,000 more before it applies its own commands. If a mail
+// worker connects meanwhile, mustHold keeps the other mails from starting.
 //
-// Changes of running tasks need no portions, because worker_ahead.go limits their number.
+// The pending changes follow from the records, so a replica that loads its state in between
+// continues like the others. Changes of running tasks need no portions, because worker_ahead.go
+// limits their number. portion_bytes.go applies the same rule to the data of namespaces.
 
-// chore is a kind of change that one event can cause in any number of tasks. Each has its own portion, so none starves.
+// chore is a kind of change that one event can cause in any number of tasks. Each chore has its own
+// portion, so that a million expiring tasks do not delay a timer.
 type chore int
 
 const (
@@ -24,6 +29,11 @@ const (
 	waking                  // blocked tasks, see transaction_rerun.go
 	turning                 // tasks that leave a line without a worker, so that the next one has its turn
 	avoiding                // retries that wait for a better worker, see task_fault.go
+	releasing               // tasks that wait for memory, see memory_wait.go
+	copying                 // bytes of forks and restores; portion_bytes.go has this chore and the next three
+	dropping                // bytes of removed namespaces
+	patching                // bytes that clients change
+	reporting               // bytes that attempts change
 	chores
 )
 
@@ -33,13 +43,13 @@ const (
 	portionPart = 64 // divides the limit of the account to give the portion of smaller nodes
 )
 
-// portionUse is the work of the current log entry.
+// portionUse counts the bytes that the current log entry has changed in each chore.
 type portionUse struct {
 	spent [chores]uint64
 	order uint64 // counters.Order before the entry
 }
 
-// portion returns the bytes of tasks that an entry changes in one chore.
+// portion returns the bytes after which an entry stops a chore.
 func (s *State) portion() uint64 {
 	if s.memory.limit.Bytes == 0 {
 		return maxPortion
@@ -53,7 +63,8 @@ func (s *State) mayDo(c chore) bool { return s.Level < portions || s.entry.spent
 // spend counts a task for the portion of a chore.
 func (s *State) spend(c chore, t *TaskRecord) { s.entry.spent[c] += uint64(t.footprint()) }
 
-// mustHold reports whether a task must not start, because an unfinished chore will end it, or will wake tasks that are ahead of it.
+// mustHold reports whether a pending change keeps a task from starting. That change will either end
+// the task, or wake older tasks that must run before it.
 func (s *State) mustHold(t *TaskRecord) bool {
 	if s.Level < portions {
 		return false
@@ -62,8 +73,9 @@ func (s *State) mustHold(t *TaskRecord) bool {
 	return isDoomed || s.rest.wakesIn(t)
 }
 
-// endEarlyCancellations ends the cancelled tasks that wait again since a level below revokedCancellations. mustHold would keep
-// them for ever, and with them their queues.
+// Below the level revokedCancellations, a task that is being cancelled can return to its queue.
+// mustHold would keep such a task there for ever, and with it the tasks behind it. So
+// endEarlyCancellations ends these tasks when the level rises.
 func (s *State) endEarlyCancellations() {
 	if s.Level >= portions {
 		waiting := s.live.where(func(t *TaskRecord) bool { return t.Cancelling && t.State == Queued })
@@ -71,7 +83,8 @@ func (s *State) endEarlyCancellations() {
 	}
 }
 
-// putsOffAvoiding reports whether a later entry must decide if a candidate waits for a better worker.
+// A retry can wait for a better worker than the one that is free, and that decision changes its
+// record. putsOffAvoiding reports whether a later entry must decide for this candidate.
 func (s *State) putsOffAvoiding(t *TaskRecord) bool {
 	if s.mayDo(avoiding) {
 		return false
@@ -80,14 +93,15 @@ func (s *State) putsOffAvoiding(t *TaskRecord) bool {
 	return len(x.list) > 0 && x.hold == notHeld
 }
 
-// skip passes over a task that the placement has chosen, and over those that wait behind it, until the end of assignCandidates.
+// skip returns a chosen task to the placement. Until the end of assignCandidates, the placement
+// offers neither this task nor those that wait behind it.
 func (s *State) skip(t *TaskRecord) {
 	s.addCandidate(t)
 	s.placement.Skip(&t.placing)
 }
 
-// runningWhere returns the running tasks that it selects, the newest first. A chore that ends tasks must not leave these for
-// later, because their workers could start them.
+// runningWhere returns the selected running tasks, the newest first. A chore that ends tasks must
+// end these at once, because mustHold cannot stop a task that a worker already has.
 func (s *State) runningWhere(selects func(*TaskRecord) bool) (list []*TaskRecord) {
 	for _, w := range s.workers.list {
 		for _, t := range w.tasks {
@@ -100,11 +114,13 @@ func (s *State) runningWhere(selects func(*TaskRecord) bool) (list []*TaskRecord
 	return list
 }
 
-// takesTurn reports whether the first task of a line can leave it without a worker now. If not, the next entry asks again.
+// The end of one cell can release 100,000 patches that wait behind it. takesTurn reports whether
+// the current entry can still handle a task that is first in its line and needs no worker to leave
+// it. Otherwise the task stays first, and the next entry asks again.
 func (s *State) takesTurn(t *TaskRecord) bool {
-	isNew := t.Order > s.entry.order // the size of the entry limits these
+	isNew := t.Order > s.entry.order // the size of the entry limits their number, but not their bytes
 	mayGo := isNew || s.mayDo(turning)
-	if !mayGo || s.mustHold(t) {
+	if !mayGo || !s.mayDo(t.Kind.chore()) || s.mustHold(t) {
 		s.rest.turns = append(s.rest.turns, t)
 		return false
 	}
@@ -114,7 +130,8 @@ func (s *State) takesTurn(t *TaskRecord) bool {
 	return true
 }
 
-// offerTurns begins an entry with the tasks that could not take their turn. It sorts them as Load does.
+// offerTurns begins an entry with the tasks that takesTurn has put off. It sorts them by their
+// Order, because a replica that has just loaded its state knows no other order.
 func (s *State) offerTurns() {
 	list := s.rest.turns
 	s.rest.turns = nil
@@ -130,7 +147,8 @@ func (s *State) offerTurns() {
 	}
 }
 
-// loadTurns leaves the tasks without a worker whose turn Load has found to the next entry.
+// Load can find tasks that are first in their line and need no worker. loadTurns queues them, and
+// the next log entry carries them out.
 func (s *State) loadTurns() {
 	if s.Level < portions {
 		return

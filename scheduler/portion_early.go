@@ -5,9 +5,17 @@ import (
 	"slices"
 )
 
-// A command can meet a task that its chore has not reached yet. Where that would change an outcome, the chore reaches this task early.
+// A command can meet a task whose change is still pending. Portions must not change an outcome, so
+// the command then makes that one change early. There are two such cases.
+//
+// A task with a unique key is past its deadline, but 100,000 others expire before it. A new task
+// with the same key would be dropped as its duplicate, and then neither would run.
+//
+// The timer that closes an auction is due, but 100,000 others start before it. A late bid would
+// join the line of the auction first, and win.
 
-// makeWayFor comes before the checks of a submission, because it can end tasks.
+// makeWayFor makes the pending changes that concern a submission. It can end tasks, so it must come
+// before the checks of that submission.
 func (s *State) makeWayFor(c *Submit) {
 	first := s.deadlines.first()
 	someAreOverdue := first != nil && s.isOverdue(first)
@@ -39,7 +47,8 @@ func (s *State) endIfDoomed(t *TaskRecord) bool {
 	return true
 }
 
-// startTimersAhead queues the timers that are due in the lines of a new task, which would otherwise overtake them.
+// startTimersAhead queues the due timers in the namespaces of a new task, which would otherwise
+// overtake them.
 func (s *State) startTimersAhead(t *TaskRecord) {
 	var due []*TaskRecord
 	for _, name := range t.placeNames() {
@@ -60,7 +69,7 @@ func (s *State) startTimersAhead(t *TaskRecord) {
 	}
 }
 
-// startOf returns the time of a delayed task in the present calendar.
+// startOf returns the start time of a delayed task, including a pending correction of the calendar.
 func (s *State) startOf(t *TaskRecord) int64 {
 	if t.awaitsDate(s.due()) && s.rest.redating.contains(t) {
 		return t.NotBefore + s.rest.redating.by

@@ -7,12 +7,17 @@ import (
 	"farm/internal/wire"
 )
 
-// rest is the work that earlier log entries have left, see portion.go. Its records exist only while there is such work:
+// rest has the pending changes that the records of the tasks do not show, see portion.go. For
+// example, a task ends after its entry has used up the portion for dependents. Their records still
+// name it as unfinished, so a replica that restarts now would let them wait for ever. The end is
+// therefore stored as a pending event, until a later entry passes it on.
+//
+// These records exist only while changes are pending:
 //
 //	L             lag, redating and avoids
-//	Le/<number>   a note of ended
-//	Lw/<number>   a note of changed
-//	Lc/<number>   a note of cancelled
+//	Le/<number>   an event in ended
+//	Lw/<number>   an event in changed
+//	Lc/<number>   an event in cancelled
 type rest struct {
 	rec      Records
 	lag      int64 // nanoseconds by which State.due is behind the clock
@@ -67,12 +72,14 @@ func (r *rest) remains() bool {
 	return r.needsRecord() || notes+len(r.turns) > 0
 }
 
-// wakesIn reports whether a namespace of a task has yet to wake its blocked tasks. These must see the change before the task undoes it.
+// wakesIn reports whether a namespace of a task has yet to wake its blocked tasks. Suppose that one
+// task opens a gate, and the next one closes it. The tasks that wait for the open gate must run in
+// between, so the second task must not start yet.
 func (r *rest) wakesIn(t *TaskRecord) bool {
 	return len(r.changed.list) > 0 && slices.ContainsFunc(t.Namespaces(), r.changed.has)
 }
 
-// note is an event that has not reached all its tasks.
+// note is a pending event: it has happened, but has not reached all the tasks that it concerns.
 type note struct {
 	number  uint64 // position in its queue
 	name    string // of a task, a namespace or a pattern
@@ -81,12 +88,12 @@ type note struct {
 	remover string // task that has removed the namespace, or empty
 }
 
-// noteQueue keeps notes in the order of their events.
+// noteQueue stores pending events, the oldest first.
 type noteQueue struct {
 	rec    Records
 	prefix string
 	list   []note
-	names  map[string]int // number of notes with each name
+	names  map[string]int // number of events with each name
 }
 
 func (q *noteQueue) key(n note) string {
@@ -110,7 +117,7 @@ func (q *noteQueue) add(n note) {
 	q.names[n.name]++
 }
 
-// pop removes the first note. There must be one.
+// pop removes the oldest event. The queue must not be empty.
 func (q *noteQueue) pop() note {
 	n := takeFirst(&q.list)
 	q.rec.Delete(q.key(n))

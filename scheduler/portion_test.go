@@ -17,9 +17,9 @@ func (s *State) hasRest() bool {
 	return s.Level >= portions && remains
 }
 
-// useUpPortions lets the rest of the entry do no chore.
+// useUpPortions lets the rest of the entry do no chore that changes tasks.
 func (s *State) useUpPortions() {
-	for c := range chores {
+	for c := range copying {
 		s.entry.spent[c] = maxPortion
 	}
 }

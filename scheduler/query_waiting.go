@@ -25,6 +25,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
+	case t.inBackoff(s.due()) && t.hasMemoryWait():
+		return awaitedMemory
 	case t.inBackoff(s.due()):
 		return "its next attempt, after a failure"
 	case t.NotBefore > s.due():

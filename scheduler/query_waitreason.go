@@ -43,6 +43,8 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
 		return WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
+	case t.inBackoff(s.due()) && t.hasMemoryWait():
+		return WaitReason{Code: waiting.NodeMemory, Text: awaitedMemory, Remedy: waiting.FreeMemory, Delayed: true, Stuck: true}
 	case t.inBackoff(s.due()):
 		return WaitReason{Code: waiting.Backoff, Text: "its next attempt, after a failure", Delayed: true}
 	case t.NotBefore > s.due():

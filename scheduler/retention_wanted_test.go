@@ -49,9 +49,11 @@ func TestWantedFailuresCountAsMemory(t *testing.T) {
 			return
 		}
 		s.state.Step(&SetMemory{Bytes: keptMemory, Node: "n1"})
+		s.want(OK, s.web, payment("first"))
 		if r := s.state.Step(payment("more")); !strings.Contains(r.Detail, "2 finished tasks count too") {
 			s.t.Errorf("a full farm answers %+v", r)
 		}
+		s.report("first", Complete{Status: Success})
 		s.want(OK, s.admin, &RemoveTask{ID: "o/1r"})
 		s.state.Advance(s.state.Clock + wantedExtension)
 		if used := s.state.Memory().Used; used != before {

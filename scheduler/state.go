@@ -254,8 +254,10 @@ func (s *State) loadLive(live []*TaskRecord) error {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
+	s.memory.backlogs.byDeployment = s.Level >= ownStocks
 	for _, t := range live {
 		s.memory.count(t)
+		s.memory.waits.add(t)
 	}
 	return nil
 }
@@ -291,7 +293,7 @@ func emptyState(rec Records) *State {
 	}
 	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
-	s.memory.backlogs.byKey = map[backlogKey]*backlog{}
+	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.Level = FirstLevel

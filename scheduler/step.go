@@ -40,6 +40,7 @@ type Result struct {
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
 	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
+	// With Missing it means that a report lacks no chunk, but must come again in a later log entry.
 	Passing bool
 	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
 	JobStopped bool
@@ -82,10 +83,12 @@ func (s *State) Advance(now int64) {
 	s.rest.avoids = false
 	s.offerTurns()
 	s.rest.lag += max(now-s.Clock, 0) // until startDelayed has caught up
+	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
 	s.redateMore()
 	s.startDelayed()
+	s.endMemoryWaits(previous)
 	if s.placement.Expire() {
 		s.reviewPlaces()
 	}
@@ -133,6 +136,9 @@ func (s *State) NextDeadline() (at int64) {
 		next(due)
 	}
 	if due := s.health.nextReview(); due != 0 {
+		next(due)
+	}
+	if due := s.nextMemoryReview(); due != 0 {
 		next(due)
 	}
 	if len(s.health.rests) > 0 {

@@ -63,6 +63,7 @@ type TaskRecord struct {
 
 	separate   *separateBody      // replaces Body if it is not nil
 	history    *taskHistory       // nil unless earlier attempts are on disk
+	countedFor *backlogOwner      // see backlogList.count
 	seq        uint64             // number of its assignment; orders the tasks of a worker
 	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
 	inputsDone uint64             // inputs that have a result according to the last report
@@ -75,7 +76,7 @@ type TaskRecord struct {
 	timerPlace    int32         // position in State.otherTimers, from 1
 	deadlineIndex heap.Position // position in the heap of deadlines
 	delayIndex    heap.Position // position in the heap of delayed tasks
-	countedAs     countedAs     // see backlogList.count
+	countedAs     backlogPart   // see backlogList.count
 	facts         taskFacts     // see task_source.go
 	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date

@@ -30,6 +30,10 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		}
 		s.namespaces.completeStamps(t, c.Access)
 	}
+	if s.exceedsEntry(c, n) {
+		return Result{Code: Missing, Passing: true}
+	}
+	defer s.spendBytes(reporting, s.namespaces.changedBytes)
 	return s.applyReport(t, c, n)
 }
 
@@ -62,10 +66,12 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	}
 	rerun = rerun && r.Code == OK
 	s.workers.measureReport(t, c.Status, s.weightOf(t, c.Duration))
-	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) && !t.mustKeepOrder() {
-		s.emit(s.acceptance(t))
-		s.awaitMemory(t)
-		return Result{Code: OK, Order: t.Order}
+	if c.Status == Success && !rerun && !t.mustKeepOrder() {
+		if wait := s.waitOfReport(t, c, children); wait != nil {
+			s.emit(s.acceptance(t))
+			s.awaitMemory(t, wait)
+			return Result{Code: OK, Order: t.Order}
+		}
 	}
 	if !rerun {
 		c = s.followReport(t, c)

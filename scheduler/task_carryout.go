@@ -10,6 +10,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 	if !s.takesTurn(t) {
 		return
 	}
+	defer s.spendBytes(t.Kind.chore(), s.namespaces.changedBytes)
 	t.Attempt, t.Started = 1, s.Clock
 	r := Result{Code: OK}
 	switch t.Kind {

@@ -244,6 +244,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
 	t.dropResumable()
+	s.memory.waits.remove(t)
 	t.Usage = AttemptUsage{}
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
@@ -312,6 +313,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.otherTimers.remove(t)
 	s.endCall(t)
 	t.dropSetbacks()
+	s.memory.waits.remove(t)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.unpinBody(t.Body)

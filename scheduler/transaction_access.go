@@ -133,7 +133,7 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 	if size > MaxChangeBytes || total > maxTransactionBytes {
 		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, maxTransactionBytes, MaxChangeBytes)
 	}
-	return Result{Code: OK}
+	return s.fitsOneEntry(a)
 }
 
 func malformedTransaction() Result { return refuse(Invalid, "the transaction is malformed") }

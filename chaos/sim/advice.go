@@ -100,6 +100,7 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 // An outdated change is no failure, because its client plans it again.
 func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkOwed(problems)
+	o.checkWaitsSeen(problems)
 	var advised []*expectedTask
 	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "retry --all") }) {
 		advised = o.inState("unheard")

@@ -150,6 +150,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r scheduler.Result)
 	case check != "":
 		c.w.stats.guarded++
 	case selected && k.call.orphaned: // farm can refuse it for a new object with the same name too
+	case r.Full:
 	case c.isServed(k):
 		c.w.fail("retry", "call %s cannot be retried: %s", k.id, r.Detail)
 	}
@@ -279,7 +280,7 @@ func (c *checker) followObjectChange(by *expectedTask, t *scheduler.TaskRecord) 
 		case k.namespace != by.namespace:
 		case removes && isTied, closes && isOwn, endsTimers && k.call.isTimer:
 			k.call.unwanted, k.call.mustEnd = isTied, "task "+by.id+" has removed its object"
-		case k.final == 0 && k.due > c.clock && k.highest == 0:
+		case k.final == 0 && k.due > c.clock && k.highest == 0 && k.call.mustEnd == "":
 			left = append(left, k.id)
 		}
 	}
@@ -311,7 +312,8 @@ func (c *checker) checkCancellations() {
 	}
 	c.cancelled = nil
 	for _, k := range c.calls {
-		if k.final == 0 && k.call.mustEnd != "" {
+		endsLater := k.current == nil && c.hasPendingChanges()
+		if k.final == 0 && k.call.mustEnd != "" && !endsLater {
 			c.w.fail("timer", "call %s can still run, although %s", k.id, k.call.mustEnd)
 		}
 	}

@@ -47,6 +47,8 @@ type checker struct {
 	health          map[string]*expectedHealth // by worker
 	rests           map[workerJob]*expectedRest
 	reports         int // accepted reports from the level SickWorkers on
+	entryBytes      int // that the present entry has changed
+	idleSeconds     int // in which memory was free, and no wait for it has ended
 	expectedObjects
 }
 
@@ -77,6 +79,8 @@ type expectedTask struct {
 	started   bool       // the task has been assigned since its submission or retry
 	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
+	discarded uint32     // its last attempt that farm has discarded for lack of memory
+	joinsLate bool       // a later entry may have given it its position
 	needs     []string
 	requires  scheduler.Requirements
 	unique    *scheduler.UniqueKey
@@ -132,7 +136,7 @@ func newChecker(w *world) *checker {
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
 		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}, expectedObjects: newExpectedObjects()}
 	var err error
-	if c.state, err = scheduler.Load(c.records); err != nil {
+	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
 		panic(err)
 	}
 	return c
@@ -192,7 +196,8 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.results, c.effects = c.results[:0], c.effects[:0]
 	c.checkPatience() // before the entry too, because it may end a wait that was too long
-	c.state.Advance(now)
+	portion := portionOf(c.state.Memory())
+	c.advance(now)
 	c.clock = max(c.clock, now)
 	if got := c.state.Now(); got != c.clock {
 		c.w.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
@@ -204,6 +209,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
 		r := c.state.Step(sent)
+		portion = max(portion, portionOf(c.state.Memory()))
 		c.results = appendResult(c.results, &r)
 		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
@@ -221,6 +227,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	if c.w.operator != nil {
 		c.w.operator.index.Applied(c.state)
 	}
+	c.checkEntryBytes(len(data), len(cmds), portion)
 	c.checkBusySlots()
 	c.checkFreeSlots()
 	c.checkOverdue()
@@ -304,6 +311,7 @@ func (c *checker) enqueueDue() {
 		return int(c.state.Task(a.id).Submitted - c.state.Task(b.id).Submitted)
 	})
 	for i, k := range due {
+		k.joinsLate = k.joinsLate || c.hasPendingChanges()
 		if i > 0 && due[i-1].due == k.due {
 			k.position = c.lastPosition // tasks with the same time may start in any order
 			continue
@@ -319,12 +327,14 @@ type priorState struct {
 	losses    map[string]uint32 // number of losses of each of their tasks
 	followers map[string]bool   // whether each of these tasks is behind another one in its namespace
 	slots     uint32
+	percent   uint64 // usage of the account of memory
 	failed    uint32 // failures of the task that the command completes
 	valid     bool   // the command completes the current attempt, based on the committed version
 	outdated  bool   // the command has read a namespace that has changed since
 }
 
 func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
+	b.percent = percentOf(c.state.Memory())
 	hold := func(worker string) {
 		b.losses, b.followers = map[string]uint32{}, map[string]bool{}
 		if w := c.state.Worker(worker); w != nil {
@@ -364,6 +374,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 	ok := r.Code == scheduler.OK
 	switch x := cmd.(type) {
 	case *scheduler.Submit:
+		c.checkAdmission(x, r, b.percent)
 		if ok {
 			c.addSubmitted(x)
 		}
@@ -373,28 +384,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.queues.set(x)
 		}
 	case *scheduler.Complete:
-		if ok && b.valid {
-			if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
-				return
-			}
-			c.checkAdvanceReport(c.tasks[x.Task], x)
-			c.followMethod(c.tasks[x.Task], x)
-			c.followHealth(c.tasks[x.Task], x, b.failed)
-			c.followRest(c.tasks[x.Task], x, b.failed)
-		}
-		if !ok {
-			c.w.stats.Refused++
-		} else if !b.valid {
-			c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
-		} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
-			c.followSharedReport(k, x, b)
-		} else if x.Status == scheduler.Success {
-			c.addChildren(c.tasks[x.Task])
-		} else if x.Status == scheduler.Failure {
-			c.addFailure(c.tasks[x.Task])
-		} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
-			c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
-		}
+		c.checkReport(x, ok, b)
 	case *scheduler.WorkerUp:
 		c.checkReturn(x, r)
 		if ok {
@@ -415,6 +405,35 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.followCheckpoint(cmd)
 			c.followCommand(cmd, b)
 		}
+	}
+}
+
+// checkReport checks the result of a report. ok means that farm has accepted it.
+func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
+	if ok && b.valid {
+		if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
+			return
+		}
+		c.checkAdvanceReport(c.tasks[x.Task], x)
+		if c.followDiscarded(x, b) {
+			return
+		}
+		c.followMethod(c.tasks[x.Task], x)
+		c.followHealth(c.tasks[x.Task], x, b.failed)
+		c.followRest(c.tasks[x.Task], x, b.failed)
+	}
+	if !ok {
+		c.w.stats.Refused++
+	} else if !b.valid {
+		c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
+	} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
+		c.followSharedReport(k, x, b)
+	} else if x.Status == scheduler.Success {
+		c.addChildren(c.tasks[x.Task])
+	} else if x.Status == scheduler.Failure {
+		c.addFailure(c.tasks[x.Task])
+	} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
+		c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
 	}
 }
 
@@ -578,7 +597,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 
 // addChildren adds the tasks that a successful task submitted.
 func (c *checker) addChildren(k *expectedTask) {
-	if !slices.Contains([]string{opSpawn, opSend, opTick}, k.work.op) || k.fold != "" {
+	if !slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, k.work.op) || k.fold != "" {
 		return
 	}
 	list := children(k.work.op, k.id, k.job)
@@ -841,7 +860,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	d := c.namespace(k.namespace)
 	c.noteStranded()
-	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded {
+	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
 	d.lastPosition = max(d.lastPosition, k.position)
@@ -999,6 +1018,7 @@ func (c *checker) cleanUp() {
 		}
 	}
 	c.resumeQueues()
+	c.enlargeFullFarm()
 	c.pauseSchedules()
 	c.changeAwaited()
 	c.removeParkedRequests()

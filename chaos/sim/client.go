@@ -40,6 +40,8 @@ func (w *world) inject(e *Event) {
 		})
 	case doDeploy, doRollback, doUndeploy, doToken, doCall, doOperate:
 		w.injectForObjects(e)
+	case doMemory, doShrink, doMail, doModel, doTrials:
+		w.injectForMemory(e)
 	case doSchedule:
 		w.request("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick

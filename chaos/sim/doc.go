@@ -10,6 +10,7 @@
 // There are two kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
 // In both kinds an operator follows the advice in the status, in refusals and in remarks.
+// A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
 //
 // # Real code and models
 //
@@ -102,6 +103,9 @@
 //	          operator has a remedy for each text that advises a retry, cancellation, removal or resumption
 //	unseen    the status shows each unheard failure, and a failed named timer or reply for as long as its object
 //	          wants it; a removal or a restore names the open requests
+//	owner     a full farm refuses a large backlog, and stops no queue, handler or deployment without one
+//	release   while memory is free, the tasks that wait for it run again
+//	portion   the bytes that an entry writes and deletes stay within its portions
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
 //	          same hash at the same entry, whatever the batches, crashes and snapshots
 //	disk      a node starts again after a crash, and its log reaches back to its state

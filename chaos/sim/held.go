@@ -60,7 +60,7 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 
 // checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.
 func (c *checker) checkHeld() {
-	if c.state.Level < timerLevel {
+	if c.state.Level < timerLevel || c.hasPendingChanges() {
 		return
 	}
 	for _, name := range letters(accounts) {

@@ -90,6 +90,7 @@ func drawObjects(seed uint64) *Plan {
 	}
 	d.addAdvice()
 	d.addMistake()
+	d.addMemory()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -83,6 +83,9 @@ func (o *operator) problems() []*api.Problem {
 		panic(err)
 	}
 	f := trouble.Facts{Now: overview.Time + int64(trouble.MaxWait), Status: &api.Status{}, Overview: overview}
+	if m := o.state.Memory(); m.Max > 0 {
+		f.Limits, f.Backlog = []*api.LimitUsage{{Name: m.Name, Used: m.Used, Max: m.Max}}, o.state.LargestBacklog()
+	}
 	for _, straggler := range overview.Stalling {
 		straggler.Age += int64(trouble.MaxWait)
 	}

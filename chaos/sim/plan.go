@@ -147,6 +147,7 @@ func Draw(seed uint64) *Plan {
 	d.addTimers()
 	d.addContention()
 	d.addOperator()
+	d.addMemory()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

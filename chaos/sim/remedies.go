@@ -39,6 +39,9 @@ func remedies() []remedy {
 		{`"farm job cancel`, (*operator).cancelJob},
 		{`"farm worker drain`, (*operator).drainWorker},
 		{`"farm worker stop`, (*operator).stopWorker},
+		{"start workers, cancel tasks other than timers", (*operator).shrinkBacklog},
+		{"shrink the largest backlog", (*operator).shrinkBacklog},
+		{"give the nodes more memory", (*operator).addMemory},
 
 		{`"farm task remove"`, (*operator).remove},
 		{`use "farm task retry"`, (*operator).retry},

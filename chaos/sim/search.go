@@ -82,6 +82,7 @@ func (f *Found) Report(out io.Writer) {
 		s.Events, s.Entries, s.Tasks, s.Spawned, s.Faults, s.Crashes, s.Leaders, s.Snapshots, s.Losses, s.Refused, s.Snoozed, s.Retried, s.Resized)
 	fmt.Fprintf(out, "%d transactions with writes, %d without, %d reports in series, %d reruns, %d wake-ups\n", s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
 	fmt.Fprintf(out, "%d second attempts, %d of them succeeded first\n", s.Seconds, s.Overtaken)
+	fmt.Fprintf(out, "%d tasks refused and %d attempts discarded for lack of memory, %d entries with pending changes\n", s.crowdedOut, s.discarded, s.divided)
 	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",
 			s.deployed, s.pooled, s.replies, s.unwanted, s.guarded)

@@ -153,7 +153,7 @@ func (k *expectedTask) isAheadOf(o *expectedTask) bool {
 	switch {
 	case k.current != nil:
 		return true
-	case k.blocked, k.backedOff, k.waited && o.home() != "": // the step that wakes k can first assign o in advance
+	case k.blocked, k.backedOff, k.joinsLate, k.waited && o.home() != "": // the step that wakes k can first assign o in advance
 		return false
 	}
 	return k.position > 0 && k.position < o.position
@@ -256,6 +256,7 @@ func (c *checker) checkSharers() {
 	for _, k := range c.bank.sharers {
 		switch {
 		case k.final != 0:
+		case c.state.Task(k.id).Blocked() && c.hasPendingChanges():
 		case c.state.Task(k.id).Blocked() != k.blocked:
 			c.w.fail("wake", "task %s of %q is blocked: %v, want %v", k.id, k.uses(), !k.blocked, k.blocked)
 		case k.current != nil && k.namespace+k.work.writes == "":

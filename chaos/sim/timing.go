@@ -150,6 +150,7 @@ func (c *checker) releaseDependents(x *expectedTask) {
 	}
 	slices.SortFunc(free, func(a, b *expectedTask) int { return a.number - b.number })
 	for _, k := range free {
+		k.joinsLate = c.hasPendingChanges()
 		if k.due <= c.clock {
 			c.lastPosition++
 			k.position = c.lastPosition
@@ -160,6 +161,9 @@ func (c *checker) releaseDependents(x *expectedTask) {
 // checkOverdue checks that no unfinished task is past its deadline, and that no task waits for
 // dependencies that are already decided.
 func (c *checker) checkOverdue() {
+	if c.hasPendingChanges() {
+		return
+	}
 	var live []string
 	for id, k := range c.tasks {
 		if k.final == 0 {

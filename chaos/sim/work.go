@@ -87,6 +87,9 @@ func children(op, name, job string) (list []child) {
 	if op == opTick {
 		return nextTick(name)
 	}
+	if op == opReceipt {
+		return []child{{id: name + "/mail", work: work{op: opLook}, queue: mailQueue}}
+	}
 	if op == opOverdraw {
 		return []child{{id: "not/derived"}}
 	}

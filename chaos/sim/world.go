@@ -67,6 +67,10 @@ type EventCounts struct {
 	unwanted  int // named timers and replies that their object has ended
 	guarded   int // retries of calls that farm had to refuse
 	advised   int // pieces of advice that the operator has followed
+
+	crowdedOut int // submissions that a full farm has refused
+	discarded  int // attempts that had to wait for memory
+	divided    int // entries that have left pending changes
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -105,6 +109,9 @@ func (s *EventCounts) add(o EventCounts) {
 	s.unwanted += o.unwanted
 	s.guarded += o.guarded
 	s.advised += o.advised
+	s.crowdedOut += o.crowdedOut
+	s.discarded += o.discarded
+	s.divided += o.divided
 	s.Snapshots += o.Snapshots
 }
 

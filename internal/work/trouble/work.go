@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/straggler"
+	"farm/internal/work/waiting"
 	"farm/internal/work/wording"
 )
 
@@ -35,6 +36,8 @@ func (f *finder) waitingTasks() {
 			kind, remedy = Waiting, "task "+g.Task+" is from "+date(g.Oldest)+": make its condition true, or cancel it"
 		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
 			continue
+		case g.Cause == string(waiting.NodeMemory):
+			remedy = waiting.FreeMemory
 		case g.Held:
 			remedy = `find the job with "farm job list", and use "farm job wait JOB" or "farm job remove --cancel JOB"`
 		case paused[g.Queue]:

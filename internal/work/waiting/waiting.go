@@ -36,7 +36,8 @@ const (
 	JobLimit   Cause = "job-limit"
 	Held       Cause = "held" // a local farm holds the job of an earlier command
 	Disk       Cause = "disk"
-	Turn       Cause = "turn" // other tasks are before it in its namespace
+	NodeMemory Cause = "node-memory" // the nodes have no memory for its subtasks or new namespaces
+	Turn       Cause = "turn"        // other tasks are before it in its namespace
 	Condition  Cause = "condition"
 	Deadlock   Cause = "deadlock"
 	Dependency Cause = "dependency"
@@ -45,6 +46,9 @@ const (
 	Input      Cause = "input" // a job lacks the end of its input
 	Retry      Cause = "retry" // the retry of a job has not handled all its tasks
 )
+
+// FreeMemory is the remedy for NodeMemory.
+const FreeMemory = "shrink the largest backlog, or give the nodes more memory: the tasks then continue by themselves"
 
 // lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability, and "%a" for the
 // flag that allows the kind of work.

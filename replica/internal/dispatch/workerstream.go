@@ -270,7 +270,9 @@ func (x *session) endIfFailed(err error) {
 func (x *session) handleRefusal(c *scheduler.Complete, r scheduler.Result, err error) {
 	x.endIfFailed(err)
 	if err == nil && r.Code == scheduler.Missing {
-		x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+		if !r.Passing {
+			x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
+		}
 		x.d.mu.Lock()
 		defer x.d.mu.Unlock()
 		x.RequestChunks(c)

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"strings"
+
+	"farm/scheduler"
+)
+
+// This file checks that no log entry changes more than a node can hold. It measures the records,
+// so it covers each command, whatever the scheduler charges for it.
+
+// meteredRecords counts the bytes of written records, and of deleted keys and items.
+type meteredRecords struct {
+	mapRecords
+	bytes *int
+}
+
+func (r meteredRecords) Put(key string, value []byte) {
+	*r.bytes += len(key) + len(value)
+	r.mapRecords.Put(key, value)
+}
+
+func (r meteredRecords) Delete(key string) {
+	*r.bytes += len(key)
+	if strings.HasPrefix(key, "i/") {
+		*r.bytes += len(r.Get(key))
+	}
+	r.mapRecords.Delete(key)
+}
+
+// portionOf returns the bytes of one portion, as the manual states them.
+func portionOf(account scheduler.LimitUsage) int {
+	const most, part = 4 << 20, 64
+	if account.Max == 0 {
+		return most
+	}
+	return min(int(account.Max/part), most)
+}
+
+// checkEntryBytes checks the changes of an entry with the given size. Each chore can exceed its
+// portion by one task or one change of a namespace.
+func (c *checker) checkEntryBytes(size, commands, portion int) {
+	const chores, choresOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
+	c.state.Settle()
+	bound := copies*size + commands*taskBytes + chores*(portion+taskBytes) + choresOfNamespaces*modelBytes
+	if c.entryBytes > bound {
+		c.w.fail("portion", "an entry of %d bytes changes %d bytes of the state, want at most %d", size, c.entryBytes, bound)
+	}
+	c.entryBytes = 0
+	if c.hasPendingChanges() {
+		c.w.stats.divided++
+	}
+}
+
+// hasPendingChanges reports whether a farm with small portions asks for a further entry at once.
+// Until then, a task that must end or wake may still wait. It must not start.
+func (c *checker) hasPendingChanges() bool {
+	if c.state.Memory().Max == 0 {
+		return false
+	}
+	next := c.state.NextDeadline()
+	return next != 0 && next <= c.clock
+}

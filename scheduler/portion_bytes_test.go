@@ -1,0 +1,74 @@
+package scheduler
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+)
+
+func setLayer(id, namespace string, size int) *Submit {
+	d := Delta{Put: []Item{{Key: "layer", Value: make([]byte, size)}}}
+	return &Submit{ID: id, Kind: Patch, Namespace: namespace, Body: d.Encode()}
+}
+
+// differingBytes returns the bytes of the records that only one of two states has.
+func differingBytes(a, b plainRecords) (n int) {
+	for _, pair := range [][2]plainRecords{{a, b}, {b, a}} {
+		for key, value := range pair[0] {
+			if !bytes.Equal(value, pair[1][key]) {
+				n += len(value)
+			}
+		}
+	}
+	return n
+}
+
+func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
+	const trials, layer = 12, 100_000
+	for level, isBounded := range map[uint64]bool{weighedChanges - 1: false, weighedChanges: true} {
+		f := smallFarm{mustLoad(plainRecords{}), t}
+		f.must(&RaiseLevel{level}, &SetMemory{Bytes: crowdMemory, Node: "n1"}, setLayer("model", "model", layer),
+			&WorkerUp{Worker: "w", Incarnation: 1, Slots: trials})
+		restore := &Submit{Kind: Restore, Body: RestoreBody(1)}
+		changes := []*Submit{{Kind: Fork, Body: ForkBody("model")}, setLayer("", "", 1), restore, {Kind: Run}, restore, {Kind: Drop}}
+		for _, c := range changes {
+			before, most := f.state.settled(), 0
+			f.state.Advance(0)
+			for i := range trials {
+				c.ID, c.Namespace = fmt.Sprint("t", f.state.Order), fmt.Sprint("trial", i)
+				f.must(c)
+			}
+			for range trials {
+				for _, x := range f.state.Assigned("w") {
+					report := success(x, 0)
+					report.Epoch, report.BaseVersion = x.Epoch, f.state.Stamp(x.Namespace).Version
+					report.Delta.Delete = []string{"layer"}
+					f.state.Step(report)
+				}
+				after := f.state.settled()
+				before, most = after, max(most, differingBytes(before, after))
+				f.state = mustLoad(f.state.settled())
+				f.state.Advance(0)
+			}
+			if (most < 4*layer) != isBounded || f.state.Succeeded != f.state.Order {
+				t.Errorf("kind %d at level %d: an entry changes %d bytes, and %d of %d tasks succeed",
+					c.Kind, level, most, f.state.Succeeded, f.state.Order)
+			}
+		}
+	}
+}
+
+func TestTransactionMustFitOneEntry(t *testing.T) {
+	f := newSmallFarm(t, crowdMemory, 1)
+	var writes []Write
+	for i := range 34 {
+		name := fmt.Sprintf("n%02d", i)
+		f.must(setLayer(name, name, 1_000_000))
+		f.state.Advance(0)
+		writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
+	}
+	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:2]}).CommitTask("some"))
+	if code, _ := f.state.Task("all").Refusal(); code != Limit || f.state.Task("some").State != Succeeded {
+		t.Errorf("the large transaction gets %q, and the small one is %s", code, f.state.Task("some").State)
+	}
+}
