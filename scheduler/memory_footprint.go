@@ -32,7 +32,7 @@ func (t *TaskRecord) footprint() int {
 	if t.history != nil {
 		n += elementMemory
 	}
-	if !t.Options.noneButMemoryWait() {
+	if !t.Options.None() {
 		n += t.Options.footprint()
 	}
 	return n
@@ -41,7 +41,7 @@ func (t *TaskRecord) footprint() int {
 // causeFootprint returns the part of the footprint that explains earlier attempts, see memoryOfWork.
 func (t *TaskRecord) causeFootprint() int {
 	if t.hasMemoryWait() {
-		return listMemory(t.Causes) + partMemory
+		return listMemory(t.Causes) + elementMemory
 	}
 	return listMemory(t.Causes)
 }

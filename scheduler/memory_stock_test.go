@@ -116,18 +116,20 @@ func TestFreeMemoryEndsWaits(t *testing.T) {
 // Another backlog keeps the account beyond its reserve.
 func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f := newTwoServices(t)
-	f.must(&RaiseLevel{ownStocks}, callIn("acct-1", 0))
+	f.must(&RaiseLevel{ownStocks})
 	var cancels []Command
 	for i := range 20 {
-		f.must(handlerTask(fmt.Sprint("m", i), "mail"))
-		cancels = append(cancels, &Cancel{ID: fmt.Sprint("m", i)})
+		f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run})
+		cancels = append(cancels, &Cancel{ID: fmt.Sprint("t", i, ".mail")})
 	}
+	f.sendReceipts()
+	f.must(callIn("acct-1", 0))
 	f.fillWith(handlerTask("", "print"))
 	f.useReserve()
 	f.sendReceipts()
 	f.must(cancels...)
 	f.state.Advance(f.state.NextDeadline())
-	if f.sendReceipts() != 1 || f.state.Succeeded != 1 || f.state.Clock > second {
+	if f.sendReceipts() != 1 || f.state.Succeeded != 21 || f.state.Clock > second {
 		t.Errorf("%d tasks have succeeded at time %d", f.state.Succeeded, f.state.Clock)
 	}
 }
@@ -141,15 +143,14 @@ func TestWantedFailuresLeaveMemoryForTheirRepair(t *testing.T) {
 	passWeeks(s)
 	s.want(OK, "", &SetMemory{Bytes: shopMemory, Node: "n1"})
 	s.state.retention.kept.wantedMemory += 2 * shopMemory // as if there were thousands
-	s.want(OK, s.admin, &Retry{ID: "o/1r", Request: "repair"})
-	s.want(OK, s.admin, methodCall("check", "", "farm_describe", "v1"))
-	s.want(OK, s.admin, methodCall("more", "acct-3", "A.Pay", ""))
+	f := smallFarm{s.state, t}
+	f.must(&Retry{ID: "o/1r", Request: "repair"}, methodCall("check", "", "farm_describe", "v1"), methodCall("more", "acct-3", "A.Pay", ""))
 	for id, want := range map[string]TaskState{"o/1r": Succeeded, "more": Queued} {
 		x := s.state.Task(id)
 		c := success(x, 0)
 		c.Epoch = x.Epoch
 		c.ask(id+"/1", x.Namespace, "acct-2")
-		s.want(OK, "", c)
+		f.must(c)
 		if x.State != want {
 			t.Errorf("task %s is %s after a further request, want %s", id, x.State, want)
 		}

@@ -144,7 +144,7 @@ func TestTreesFinishInFullMemory(t *testing.T) {
 	}
 }
 
-// The subtasks cannot start yet, so the backlog uses up the reserve. Its other tasks wait, and none fails.
+// The subtasks cannot start yet, so they become a large stock. The other tasks wait, and none fails.
 func TestSubtasksWaitForMemory(t *testing.T) {
 	const limit, fanOut = 100_000, 4
 	f := newSmallFarm(t, limit, 1)
@@ -167,7 +167,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == Queued {
 			postponed++
 		}
-		if most := roots + roots/reservePart + fanOut; len(f.state.tasks) > most {
+		if most := roots + roots/stockPart + fanOut; len(f.state.tasks) > most {
 			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks), most)
 		}
 	}

@@ -29,12 +29,19 @@ const (
 
 // memoryWait describes the discarded attempt of a task, until the state wakes or assigns the task.
 type memoryWait struct {
-	backlog  backlogID
+	backlog  *backlogID    // the tasks of a memoryLine share it
 	bytes    uint64        // of its subtasks and namespaces
 	position heap.Position // in its memoryLine; not stored
 }
 
+// memoryWaitVersion is the mark before a memoryWait in the record of its task.
+const memoryWaitVersion = 102
+
 func (w *memoryWait) append(b []byte) []byte {
+	if w == nil {
+		return b
+	}
+	b = append(b, memoryWaitVersion)
 	b = append(wire.AppendUint(b, w.bytes), byte(w.backlog.stock), byte(w.backlog.depth))
 	k := &w.backlog.owner
 	for _, text := range []string{k.queue, k.work, k.handler, k.deployment} {
@@ -46,15 +53,20 @@ func (w *memoryWait) append(b []byte) []byte {
 	return b
 }
 
+// readMemoryWait returns nil if the record of a task does not continue with the mark.
 func readMemoryWait(r *wire.Reader) *memoryWait {
+	if next := r.Rest(); len(next) == 0 || next[0] != memoryWaitVersion {
+		return nil
+	}
+	r.Byte()
 	w := &memoryWait{bytes: r.Uint()}
-	w.backlog = backlogID{stock: stockKind(r.Byte()), depth: min(uint32(r.Byte()), allDepths)}
+	w.backlog = &backlogID{stock: stockKind(r.Byte()), depth: min(uint32(r.Byte()), allDepths)}
 	w.backlog.owner = ownerKey{queue: r.String(), work: r.String(), handler: r.String(), deployment: r.String(),
 		needsWorker: r.Bool(), inJob: r.Bool(), inNamespace: r.Bool(), delayed: r.Bool(), timers: r.Bool()}
 	return w
 }
 
-func (t *TaskRecord) hasMemoryWait() bool { return t.Options != nil && t.Options.memoryWait != nil }
+func (t *TaskRecord) hasMemoryWait() bool { return t.memoryWait != nil }
 
 // awaitedMemory continues the words "waits for".
 const awaitedMemory = "memory of the nodes, to create subtasks or namespaces"
@@ -86,7 +98,7 @@ func (s *State) waitOfReport(t *TaskRecord, c *Complete, children []*Submit) *me
 	for _, child := range children {
 		bytes += s.sketch(child, t).footprint() + min(len(child.Body), separateBodyBytes)
 	}
-	return &memoryWait{backlog: id, bytes: uint64(bytes)}
+	return &memoryWait{backlog: new(id), bytes: uint64(bytes)}
 }
 
 // awaitMemory ends an attempt without effect, and lets its task try again later. That uses no retry.
@@ -100,7 +112,7 @@ func (s *State) awaitMemory(t *TaskRecord, wait *memoryWait) {
 	t.addCause(cause + s.blameBacklog(t.By))
 	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
 	if s.Level >= ownStocks {
-		t.options().memoryWait = wait
+		t.memoryWait = wait
 		s.memory.waits.add(t)
 	}
 	t.ready = s.Clock
@@ -138,7 +150,7 @@ func (s *State) endMemoryWaits(previous int64) {
 	for _, l := range lines {
 		for free := s.freeFor(l.backlog); free > 0 && len(l.tasks) > 0 && s.mayDo(releasing); {
 			t := l.tasks[0].task
-			free = bytesBelow(free, t.Options.memoryWait.bytes)
+			free = bytesBelow(free, t.memoryWait.bytes)
 			s.spend(releasing, t)
 			s.memory.waits.remove(t)
 			s.touch(t)
@@ -160,10 +172,10 @@ type memoryLine struct {
 type memoryWaiter struct{ task *TaskRecord }
 
 func (w memoryWaiter) Before(o memoryWaiter) bool { return w.task.Order < o.task.Order }
-func (w memoryWaiter) Position() *heap.Position   { return &w.task.Options.memoryWait.position }
+func (w memoryWaiter) Position() *heap.Position   { return &w.task.memoryWait.position }
 
 func (m *memoryWaits) lineOf(t *TaskRecord) int {
-	return slices.IndexFunc(*m, func(l *memoryLine) bool { return l.backlog == t.Options.memoryWait.backlog })
+	return slices.IndexFunc(*m, func(l *memoryLine) bool { return l.backlog == *t.memoryWait.backlog })
 }
 
 // add does nothing for a task without a memoryWait.
@@ -174,8 +186,9 @@ func (m *memoryWaits) add(t *TaskRecord) {
 	i := m.lineOf(t)
 	if i < 0 {
 		i = len(*m)
-		*m = append(*m, &memoryLine{backlog: t.Options.memoryWait.backlog})
+		*m = append(*m, &memoryLine{backlog: *t.memoryWait.backlog})
 	}
+	t.memoryWait.backlog = &(*m)[i].backlog
 	heap.Push(&(*m)[i].tasks, memoryWaiter{t})
 }
 
@@ -189,5 +202,5 @@ func (m *memoryWaits) remove(t *TaskRecord) {
 	if len((*m)[i].tasks) == 0 {
 		*m = slices.Delete(*m, i, i+1)
 	}
-	t.Options.memoryWait = nil
+	t.memoryWait = nil
 }

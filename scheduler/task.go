@@ -63,6 +63,7 @@ type TaskRecord struct {
 
 	separate   *separateBody      // replaces Body if it is not nil
 	history    *taskHistory       // nil unless earlier attempts are on disk
+	memoryWait *memoryWait        // see memory_wait.go
 	countedFor *backlogOwner      // see backlogList.count
 	seq        uint64             // number of its assignment; orders the tasks of a worker
 	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
@@ -135,7 +136,8 @@ const (
 )
 
 func (t *TaskRecord) append(b []byte) []byte {
-	b = appendOwner(t.facts.append(t.history.append(t.separate.append(b))), t.By)
+	b = t.facts.append(t.history.append(t.separate.append(b)))
+	b = appendOwner(t.memoryWait.append(b), t.By)
 	used := t.hasUsage()
 	if used {
 		b = t.Usage.append(append(b, usedVersion))
@@ -208,11 +210,12 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+	wait := readMemoryWait(r)
 	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts}
+	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts, memoryWait: wait}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()

@@ -78,7 +78,6 @@ const (
 	optExpired     = 199
 	optTie         = 200
 	optDuplicates  = 210
-	optMemoryWait  = 215
 	optReuseTerms  = 225
 	optRace        = 240
 	optNewest      = optRace
@@ -180,9 +179,6 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
-	if o.memoryWait != nil {
-		w.put(optMemoryWait, o.memoryWait.append(nil))
-	}
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
 		w.put(optReuseTerms, f.Terms.append(w.room[:0]))
 	}
@@ -232,10 +228,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 }
 
 // None reports whether no option is set.
-func (o *TaskOptions) None() bool { return o == nil || o.memoryWait == nil && o.noneButMemoryWait() }
-
-// noneButMemoryWait serves the account of memory, in which a wait must not use up the reserve.
-func (o *TaskOptions) noneButMemoryWait() bool {
+func (o *TaskOptions) None() bool {
 	switch {
 	case o == nil:
 		return true

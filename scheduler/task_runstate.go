@@ -24,7 +24,6 @@ type runState struct {
 	timerRemark    *string         // see TimerRemark; a pointer takes less memory
 	setbacks       *setbacks       // nil unless attempts of the live task have failed
 	resumable      *resumable      // see worker_return.go
-	memoryWait     *memoryWait     // see memory_wait.go
 	race           *race           // see task_second.go
 	tie            *tie            // see task_ties.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
@@ -77,8 +76,6 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.confined = readConfinement(r)
 	case optDuplicates:
 		o.duplicates = new(readStrings(r))
-	case optMemoryWait:
-		o.memoryWait = readMemoryWait(r)
 	case optRace:
 		o.race = readRace(r)
 	case optSingledOut:

@@ -199,6 +199,9 @@ func (c *checker) checkSlot(k *expectedTask, worker string) {
 
 // checkFreeSlots checks after an entry that no new call waits while a worker has a free slot of its deployment.
 func (c *checker) checkFreeSlots() {
+	if c.hasPendingChanges() {
+		return
+	}
 	hasLostWorkers := func(t *scheduler.TaskRecord) bool { return t.Losses > 0 } // it may run alone
 	for _, name := range objects {
 		t := c.state.Head(name)

@@ -53,12 +53,15 @@ func (d *planner) addMemory() {
 	for n, op := range []string{opFork, opPatch, opRestore, opDrop}[:own.below(5)] {
 		d.add(Event{At: at + time.Duration(n+1)*time.Second, Do: doTrials, ID: op, Op: op})
 	}
+	for n := range 2 { // their mails are a backlog of subtasks
+		d.add(Event{At: at + settling, Do: doSubmit, ID: fmt.Sprint("early", n), Op: opReceipt})
+	}
 	at += own.at() / 3
 	d.add(Event{At: at, Do: doMail, ID: "mail", N: 24})
 	d.add(Event{At: at + settling, Do: doShrink, N: oneOf[int64](own, 100, 130, 130, 140, 160, 210)})
 	for n := range 6 {
 		namespace := oneOf(own, "", own.namespace(), oneOf(own, objects...))
-		d.add(Event{At: at + own.at()/4, Do: doSubmit, ID: fmt.Sprint(opReceipt, n), NS: namespace, Op: opReceipt})
+		d.add(Event{At: at + settling + own.at()/8, Do: doSubmit, ID: fmt.Sprint(opReceipt, n), NS: namespace, Op: opReceipt})
 	}
 	d.add(Event{At: at + own.at()/2, Do: doOperate, Op: opAdvice})
 }

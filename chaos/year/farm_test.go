@@ -54,11 +54,12 @@ func runWithClock() error {
 // farm is three nodes, with a client and a worker.
 type farm struct {
 	*tasks.Client
-	t     *testing.T
-	nodes *localfarm.Cluster
-	life  context.Context         // ends when a node dies, or when a step takes too long
-	end   context.CancelCauseFunc // ends life
-	stall *time.Timer             // ends life; each step sets it again
+	t       *testing.T
+	nodes   *localfarm.Cluster
+	command string                  // path of farm
+	life    context.Context         // ends when a node dies, or when a step takes too long
+	end     context.CancelCauseFunc // ends life
+	stall   *time.Timer             // ends life; each step sets it again
 }
 
 // startFarm starts nodes with the given bytes of memory and flags.
@@ -100,6 +101,7 @@ func (f *farm) reportCrashes() {
 func (f *farm) buildCappedCommand(memory int) string {
 	binary, err := localfarm.Build(f.t.TempDir())
 	f.must(err)
+	f.command = binary
 	script := fmt.Sprintf("#!/bin/sh\nulimit -d %d && exec \"${0%%.sh}\" \"$@\"\n", memory>>10)
 	f.must(os.WriteFile(binary+".sh", []byte(script), 0o700))
 	return binary + ".sh"
