@@ -29,8 +29,10 @@ const (
 	doTrials = "trials" // apply Op to all copies of the model at once; the IDs begin with ID
 )
 
-// opReceipt does the same as opAppend, and submits a mail.
+// opReceipt does the same as opAppend, and submits two mails, so that it enlarges the account.
 const opReceipt = "receipt"
+
+func mailOf(id string) child { return child{id: id, work: work{op: opLook}, queue: mailQueue} }
 
 const (
 	mailQueue  = "mail"

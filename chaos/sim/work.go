@@ -88,7 +88,7 @@ func children(op, name, job string) (list []child) {
 		return nextTick(name)
 	}
 	if op == opReceipt {
-		return []child{{id: name + "/mail", work: work{op: opLook}, queue: mailQueue}}
+		return []child{mailOf(name + "/1"), mailOf(name + "/2")}
 	}
 	if op == opOverdraw {
 		return []child{{id: "not/derived"}}
