@@ -68,6 +68,10 @@ func (c *checker) checkHeld() {
 		if t == nil || t.State != scheduler.Queued {
 			continue
 		}
+		isBehind := slices.ContainsFunc(t.Places(), func(other string) bool { return c.state.Head(other) != t })
+		if isBehind && c.state.Memory().Max > 0 { // beyond a portion, it steps aside only at its turn
+			continue
+		}
 		if k := c.tasks[t.ID]; k != nil && k.reserves(name) && c.queues.of(k.queue).paused {
 			c.w.fail("held", "task %s stops namespace %s, although its queue %s is paused", k.id, name, k.queue)
 		}
