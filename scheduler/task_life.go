@@ -244,8 +244,8 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
 	t.dropResumable()
-	s.memory.waits.remove(t)
 	t.Usage = AttemptUsage{}
+	s.memory.waits.remove(t)
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
