@@ -52,17 +52,16 @@ func TestDeadMailWorker(t *testing.T) {
 	}
 	phase("calm", func() { time.Sleep(3 * time.Second) })
 	phase("filling", func() {
-		for used, limit := f.account(); used < limit*5/4; used, limit = f.account() {
-			id := f.submit([]tasks.Task{methodCall("acct-0", "Account.Deposit", mailsPerDeposit)})[0]
-			f.await(func() error {
-				info, err := f.Get(f.life, id)
-				if err == nil && info.State != tasks.Succeeded && len(info.Causes) == 0 {
-					return errors.New("a deposit has not run")
-				}
-				return err
-			})
-			f.stall.Reset(patience)
+		used, limit := f.account()
+		letters := make([]tasks.Task, (limit*13/10-used)/mailMemory/mailsPerDeposit) // more than fit
+		for i := range letters {
+			letters[i] = methodCall(fmt.Sprint("acct-", accounts-1-i%4), "Account.Deposit", mailsPerDeposit)
 		}
+		f.submit(letters)
+		f.awaitCount("percent of the account", 125, func() int {
+			time.Sleep(500 * time.Millisecond) // the metrics of a large farm are expensive
+			return f.percentUsed()
+		})
 	})
 	var deposits []string
 	phase("full", func() {
