@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"farm/tasks"
 )
 
@@ -50,6 +52,10 @@ func TestDeadMailWorker(t *testing.T) {
 	waitsForMemory := func() bool {
 		return slices.ContainsFunc(f.status().Problems, func(p tasks.Problem) bool { return strings.Contains(p.Message, "for memory of the nodes") })
 	}
+	percent := func() int {
+		time.Sleep(500 * time.Millisecond) // the metrics of a large farm are expensive
+		return f.percentUsed()
+	}
 	phase("calm", func() { time.Sleep(3 * time.Second) })
 	phase("filling", func() {
 		used, limit := f.account()
@@ -58,10 +64,7 @@ func TestDeadMailWorker(t *testing.T) {
 			letters[i] = methodCall(fmt.Sprint("acct-", accounts-1-i%4), "Account.Deposit", mailsPerDeposit)
 		}
 		f.submit(letters)
-		f.awaitCount("percent of the account", 125, func() int {
-			time.Sleep(500 * time.Millisecond) // the metrics of a large farm are expensive
-			return f.percentUsed()
-		})
+		f.awaitCount("percent of the account", 125, percent)
 	})
 	var deposits []string
 	phase("full", func() {
@@ -80,13 +83,17 @@ func TestDeadMailWorker(t *testing.T) {
 		began := time.Now()
 		mux := tasks.NewMux()
 		mail.Handle(mux, func(context.Context, string) (none, error) { return none{}, nil })
-		f.serve(mux, mailSlots)
+		f.serve(mux, 4)
+		var waits errgroup.Group
 		for _, id := range deposits {
-			_, err := f.Wait(f.life, id)
-			f.must(err)
+			waits.Go(func() error {
+				_, err := f.Wait(f.life, id)
+				return err
+			})
 		}
+		f.must(waits.Wait())
 		t.Logf("the waiting deposits have ended %v after the start of the mail worker", time.Since(began).Round(10*time.Millisecond))
-		f.awaitIdle(mailQueue)
+		f.awaitCount("freed percent of the account", 30, func() int { return 125 - percent() })
 	})
 	if failed := f.status().Tasks.Failed; failed > 0 || waitsForMemory() {
 		t.Errorf("%d tasks have failed, and the problems are %v", failed, f.status().Problems)
