@@ -179,7 +179,7 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 		next := s.backlogOf(child)
 		continuesTimer := own.owner.delayed && next.owner == own.owner
 		switch id, isLarge := s.largeBacklogOf(child, t); {
-		case !hasSuccessor && (continuesTimer || isLarge && next == own):
+		case !hasSuccessor && (continuesTimer || (isLarge && next == own)):
 			hasSuccessor = true
 		case isLarge:
 			large = append(large, id)
@@ -188,7 +188,7 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 		}
 	}
 	paysForAny := !hasSuccessor && s.memory.backlogs.get(own).bytes >= 2*s.share()
-	if len(large) == 0 || len(large) == 1 && paysForAny {
+	if len(large) == 0 || (len(large) == 1 && paysForAny) {
 		return backlogID{}, false
 	}
 	return large[0], true

@@ -29,14 +29,14 @@ func (f *finder) waitingTasks() {
 	}
 	for _, g := range f.Overview.GetWaiting() {
 		kind, remedy := Stuck, "start a worker that fits, end the draining of one, or cancel the tasks"
-		switch {
+		switch code := waiting.Cause(g.Cause); {
 		case g.Blocked && g.Stuck:
 			remedy = `cancel one of the tasks that "farm task show ` + g.Task + `" names`
 		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
 			kind, remedy = Waiting, "task "+g.Task+" is from "+date(g.Oldest)+": make its condition true, or cancel it"
 		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
 			continue
-		case g.Cause == string(waiting.NodeMemory):
+		case code == waiting.NodeMemory:
 			remedy = waiting.FreeMemory
 		case g.Held:
 			remedy = `find the job with "farm job list", and use "farm job wait JOB" or "farm job remove --cancel JOB"`
