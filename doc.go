@@ -33,6 +33,9 @@
 // [To] begins each [Message], which can also be a timer or ask for a [Reply]. [Namespace] names the object, and
 // [RemoveNamespace] ends it. Package [farm/farmtest] runs all of this in a unit test.
 //
+// A step calls a method in each namespace of a group, and a loop repeats it. [Round] and [Group] tell the method
+// its place, and [VoteToStop] ends the loop early.
+//
 // # The running task
 //
 // [TaskID] is the same in each attempt, so it serves as an idempotency key. [Arg] reads the arguments of the task, [Logf] and

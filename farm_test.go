@@ -30,7 +30,7 @@ func TestSameMembersAsInCells(t *testing.T) {
 	fset := token.NewFileSet()
 	imports := newTimeImporter()
 	var files []*ast.File
-	for _, name := range []string{"farm.go", "submit.go"} {
+	for _, name := range []string{"farm.go", "round.go", "submit.go"} {
 		f, err := parser.ParseFile(fset, name, nil, 0)
 		if err != nil {
 			t.Fatal(err)

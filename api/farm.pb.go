@@ -14530,7 +14530,8 @@ type Complete struct {
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
-	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"` // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	VotesToStop   bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14729,6 +14730,13 @@ func (x *Complete) GetBundle() []byte {
 func (x *Complete) GetRemoves() bool {
 	if x != nil {
 		return x.Removes
+	}
+	return false
+}
+
+func (x *Complete) GetVotesToStop() bool {
+	if x != nil {
+		return x.VotesToStop
 	}
 	return false
 }
@@ -15813,12 +15821,14 @@ type Assign struct {
 	Folder      string `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`    // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
-	Deployment    string   `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	Slots         uint32   `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                           // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
-	Pool          string   `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                              // name of these slots, which all patterns of a service share
-	Receivers     []string `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                    // for a cell: the structs whose deployed methods its namespace runs
-	MayRemove     bool     `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
-	OtherCode     string   `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
+	Deployment    string     `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Slots         uint32     `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                             // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
+	Pool          string     `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                                // name of these slots, which all patterns of a service share
+	Receivers     []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                      // for a cell: the structs whose deployed methods its namespace runs
+	MayRemove     bool       `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"`   // for methods: the farm has feature level 7, so every leader knows Complete.removes
+	OtherCode     string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`    // for a client's call without a deployment: a message with another program that waits in the namespace
+	Step          *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                                // for the cells and messages of a step that the farm has recorded
+	KnowsSteps    bool       `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"` // the farm has feature level 9, so every node can load code that uses farm.Round
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16196,6 +16206,90 @@ func (x *Assign) GetOtherCode() string {
 	return ""
 }
 
+func (x *Assign) GetStep() *StepPlace {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *Assign) GetKnowsSteps() bool {
+	if x != nil {
+		return x.KnowsSteps
+	}
+	return false
+}
+
+// StepPlace is the place of a task in a step.
+type StepPlace struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Round    uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`         // from 1
+	Position int32                  `protobuf:"zigzag32,2,opt,name=position,proto3" json:"position,omitempty"` // of the task's namespace in the group; -1 if it is outside
+	// The worker keeps 64 groups of a stream in numbered slots. If group is empty, the slot has it.
+	GroupSlot     uint32   `protobuf:"varint,3,opt,name=group_slot,json=groupSlot,proto3" json:"group_slot,omitempty"`
+	Group         []string `protobuf:"bytes,4,rep,name=group,proto3" json:"group,omitempty"` // replaces the content of the slot
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepPlace) Reset() {
+	*x = StepPlace{}
+	mi := &file_farm_proto_msgTypes[165]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepPlace) ProtoMessage() {}
+
+func (x *StepPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[165]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
+func (*StepPlace) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{165}
+}
+
+func (x *StepPlace) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *StepPlace) GetPosition() int32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *StepPlace) GetGroupSlot() uint32 {
+	if x != nil {
+		return x.GroupSlot
+	}
+	return 0
+}
+
+func (x *StepPlace) GetGroup() []string {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -16211,7 +16305,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16223,7 +16317,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16236,7 +16330,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16293,7 +16387,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16305,7 +16399,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16318,7 +16412,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16353,7 +16447,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16365,7 +16459,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16378,7 +16472,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16407,7 +16501,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16513,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16526,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16463,7 +16557,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16475,7 +16569,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16488,7 +16582,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16528,7 +16622,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16540,7 +16634,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16553,7 +16647,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16602,7 +16696,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16614,7 +16708,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16627,7 +16721,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16656,7 +16750,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16668,7 +16762,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16681,7 +16775,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16717,7 +16811,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16729,7 +16823,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16742,7 +16836,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -16779,7 +16873,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16791,7 +16885,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16804,7 +16898,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -16851,7 +16945,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16863,7 +16957,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16876,7 +16970,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Commit) GetId() string {
@@ -16919,7 +17013,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16931,7 +17025,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17038,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -16995,7 +17089,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17007,7 +17101,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17020,7 +17114,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17062,7 +17156,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17074,7 +17168,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17087,7 +17181,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17115,7 +17209,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17127,7 +17221,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17140,7 +17234,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17173,7 +17267,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17185,7 +17279,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17198,7 +17292,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17257,7 +17351,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17269,7 +17363,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17282,7 +17376,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17336,7 +17430,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17348,7 +17442,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17361,7 +17455,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 type RemoveRequest struct {
@@ -17373,7 +17467,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17385,7 +17479,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17398,7 +17492,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17419,7 +17513,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17431,7 +17525,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17444,7 +17538,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17476,7 +17570,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17488,7 +17582,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17501,7 +17595,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 type TrustReply struct {
@@ -17513,7 +17607,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17525,7 +17619,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17538,7 +17632,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17562,7 +17656,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17574,7 +17668,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17587,7 +17681,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Security) GetMode() string {
@@ -17640,7 +17734,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17652,7 +17746,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17665,7 +17759,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Token) GetId() string {
@@ -17771,7 +17865,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17783,7 +17877,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17796,7 +17890,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -17830,7 +17924,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17842,7 +17936,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17855,7 +17949,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -17874,7 +17968,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +17980,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +17993,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -17918,7 +18012,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17930,7 +18024,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17943,7 +18037,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -17965,7 +18059,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17977,7 +18071,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17990,7 +18084,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18017,7 +18111,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18029,7 +18123,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18042,7 +18136,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18062,7 +18156,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18074,7 +18168,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18087,7 +18181,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18106,7 +18200,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18118,7 +18212,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18131,7 +18225,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18155,7 +18249,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18167,7 +18261,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18180,7 +18274,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18235,7 +18329,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18247,7 +18341,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18260,7 +18354,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18279,7 +18373,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18291,7 +18385,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18304,7 +18398,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18317,7 +18411,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18329,7 +18423,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18342,7 +18436,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18364,7 +18458,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18376,7 +18470,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18389,7 +18483,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18422,7 +18516,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18434,7 +18528,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18447,7 +18541,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18460,7 +18554,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18472,7 +18566,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18485,7 +18579,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19801,7 +19895,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x93\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xb8\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -19827,7 +19921,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x17\n" +
 	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\x12\x19\n" +
-	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\"\x96\x01\n" +
+	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\x12#\n" +
+	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -19902,7 +19997,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x89\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xd4\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -19961,7 +20056,16 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
 	"\n" +
-	"other_code\x18\xee\x0e \x01(\tR\totherCode\"\xc3\x01\n" +
+	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
+	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12 \n" +
+	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
+	"knowsSteps\"r\n" +
+	"\tStepPlace\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
+	"\n" +
+	"group_slot\x18\x03 \x01(\rR\tgroupSlot\x12\x14\n" +
+	"\x05group\x18\x04 \x03(\tR\x05group\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -20205,7 +20309,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 213)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 214)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -20376,54 +20480,55 @@ var file_farm_proto_goTypes = []any{
 	(*Instruction)(nil),       // 166: farm.v1.Instruction
 	(*Welcome)(nil),           // 167: farm.v1.Welcome
 	(*Assign)(nil),            // 168: farm.v1.Assign
-	(*Dependency)(nil),        // 169: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 170: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 171: farm.v1.TimerChange
-	(*Misfit)(nil),            // 172: farm.v1.Misfit
-	(*Load)(nil),              // 173: farm.v1.Load
-	(*Shared)(nil),            // 174: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 175: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 176: farm.v1.Stamp
-	(*Access)(nil),            // 177: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 178: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 179: farm.v1.Commit
-	(*ReadVariables)(nil),     // 180: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 181: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 182: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 183: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 184: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 185: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 186: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 187: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 188: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 189: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 190: farm.v1.TrustReply
-	(*Security)(nil),          // 191: farm.v1.Security
-	(*Token)(nil),             // 192: farm.v1.Token
-	(*CreateToken)(nil),       // 193: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 194: farm.v1.ListTokens
-	(*TokenList)(nil),         // 195: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 196: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 197: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 198: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 199: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 200: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 201: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 202: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 203: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 204: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 205: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 206: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 207: farm.v1.BackupData
-	nil,                       // 208: farm.v1.Work.ArgsEntry
-	nil,                       // 209: farm.v1.Work.FilesEntry
-	nil,                       // 210: farm.v1.Submit.ResourcesEntry
-	nil,                       // 211: farm.v1.JobSpec.FilesEntry
-	nil,                       // 212: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 213: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 214: farm.v1.Overview.TasksEntry
-	nil,                       // 215: farm.v1.TaskWork.FilesEntry
-	nil,                       // 216: farm.v1.Resources.CountedEntry
+	(*StepPlace)(nil),         // 169: farm.v1.StepPlace
+	(*Dependency)(nil),        // 170: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 171: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 172: farm.v1.TimerChange
+	(*Misfit)(nil),            // 173: farm.v1.Misfit
+	(*Load)(nil),              // 174: farm.v1.Load
+	(*Shared)(nil),            // 175: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 176: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 177: farm.v1.Stamp
+	(*Access)(nil),            // 178: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 179: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 180: farm.v1.Commit
+	(*ReadVariables)(nil),     // 181: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 182: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 183: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 184: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 185: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 186: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 187: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 188: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 189: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 190: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 191: farm.v1.TrustReply
+	(*Security)(nil),          // 192: farm.v1.Security
+	(*Token)(nil),             // 193: farm.v1.Token
+	(*CreateToken)(nil),       // 194: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 195: farm.v1.ListTokens
+	(*TokenList)(nil),         // 196: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 197: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 198: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 199: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 200: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 201: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 202: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 203: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 204: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 205: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 206: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 207: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 208: farm.v1.BackupData
+	nil,                       // 209: farm.v1.Work.ArgsEntry
+	nil,                       // 210: farm.v1.Work.FilesEntry
+	nil,                       // 211: farm.v1.Submit.ResourcesEntry
+	nil,                       // 212: farm.v1.JobSpec.FilesEntry
+	nil,                       // 213: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 214: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 215: farm.v1.Overview.TasksEntry
+	nil,                       // 216: farm.v1.TaskWork.FilesEntry
+	nil,                       // 217: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -20454,8 +20559,8 @@ var file_farm_proto_depIdxs = []int32{
 	52,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	53,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	54,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	180, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	179, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	181, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	180, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	55,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	58,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	62,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -20484,16 +20589,16 @@ var file_farm_proto_depIdxs = []int32{
 	72,  // 55: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	73,  // 56: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	15,  // 57: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	193, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	194, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	196, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	198, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	197, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	199, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	202, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	203, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	204, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	205, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	194, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	195, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	197, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	199, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	198, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	200, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	203, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	204, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	205, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	206, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	125, // 68: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	8,   // 69: farm.v1.Reply.error:type_name -> farm.v1.Error
 	74,  // 70: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -20506,7 +20611,7 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 77: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	111, // 78: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
 	105, // 79: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	181, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	182, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	106, // 81: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	107, // 82: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	108, // 83: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -20523,20 +20628,20 @@ var file_farm_proto_depIdxs = []int32{
 	27,  // 94: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	135, // 95: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	16,  // 96: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	191, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
-	195, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	200, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	192, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
+	196, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	201, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 100: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 101: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	208, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	209, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	46,  // 103: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	209, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	210, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	83,  // 105: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	10,  // 106: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 107: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	9,   // 108: farm.v1.Submit.work:type_name -> farm.v1.Work
 	32,  // 109: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	210, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	211, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	157, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	17,  // 112: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	8,   // 113: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -20559,9 +20664,9 @@ var file_farm_proto_depIdxs = []int32{
 	155, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	57,  // 131: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	59,  // 132: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	211, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	212, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	157, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	212, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	213, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	60,  // 136: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	61,  // 137: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	61,  // 138: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -20574,7 +20679,7 @@ var file_farm_proto_depIdxs = []int32{
 	75,  // 145: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	12,  // 146: farm.v1.Task.options:type_name -> farm.v1.Submit
 	156, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	213, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	214, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	10,  // 149: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	11,  // 150: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	78,  // 151: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -20597,7 +20702,7 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 168: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	74,  // 169: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	89,  // 170: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	214, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	215, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	92,  // 172: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	93,  // 173: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -20612,7 +20717,7 @@ var file_farm_proto_depIdxs = []int32{
 	97,  // 183: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	148, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	9,   // 185: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	215, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	216, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	157, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	102, // 188: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	103, // 189: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -20632,12 +20737,12 @@ var file_farm_proto_depIdxs = []int32{
 	126, // 203: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	135, // 204: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	37,  // 205: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	191, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
+	192, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
 	123, // 207: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	121, // 208: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	122, // 209: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	134, // 210: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	183, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	184, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	124, // 212: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	127, // 213: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
 	147, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
@@ -20661,14 +20766,14 @@ var file_farm_proto_depIdxs = []int32{
 	152, // 232: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
 	152, // 233: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	147, // 234: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	216, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	217, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
 	2,   // 236: farm.v1.Complete.ending:type_name -> farm.v1.Ending
 	155, // 237: farm.v1.Complete.put:type_name -> farm.v1.Item
 	77,  // 238: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
 	12,  // 239: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	171, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	172, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	177, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
+	172, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	173, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	178, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
 	154, // 243: farm.v1.Complete.condition:type_name -> farm.v1.Condition
 	156, // 244: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
 	148, // 245: farm.v1.Complete.usage:type_name -> farm.v1.Usage
@@ -20693,80 +20798,81 @@ var file_farm_proto_depIdxs = []int32{
 	143, // 264: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
 	167, // 265: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
 	59,  // 266: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	173, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
-	174, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	174, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
+	175, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
 	156, // 269: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	169, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	170, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	170, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	171, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
 	147, // 272: farm.v1.Assign.resources:type_name -> farm.v1.Resources
 	157, // 273: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	156, // 274: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 275: farm.v1.Load.items:type_name -> farm.v1.Item
-	175, // 276: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 277: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	176, // 278: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 279: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	176, // 280: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	178, // 281: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 282: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 283: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	177, // 284: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 285: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	176, // 286: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	176, // 287: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	182, // 288: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 289: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 290: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	183, // 291: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	183, // 292: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 293: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	192, // 294: farm.v1.Security.token:type_name -> farm.v1.Token
-	192, // 295: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	192, // 296: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	201, // 297: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 298: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 299: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 300: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	206, // 301: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 302: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 303: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 304: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 305: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 306: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 307: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 308: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 309: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 310: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 311: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	184, // 312: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	185, // 313: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	187, // 314: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	186, // 315: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	189, // 316: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 317: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 318: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 319: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	207, // 320: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 321: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 322: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 323: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 324: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 325: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 326: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 327: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 328: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 329: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 330: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 331: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	188, // 332: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	188, // 333: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	188, // 334: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	190, // 335: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	317, // [317:336] is the sub-list for method output_type
-	298, // [298:317] is the sub-list for method input_type
-	298, // [298:298] is the sub-list for extension type_name
-	298, // [298:298] is the sub-list for extension extendee
-	0,   // [0:298] is the sub-list for field type_name
+	169, // 274: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	156, // 275: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	155, // 276: farm.v1.Load.items:type_name -> farm.v1.Item
+	176, // 277: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	152, // 278: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	177, // 279: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	155, // 280: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	177, // 281: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	179, // 282: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	46,  // 283: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	155, // 284: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	178, // 285: farm.v1.Commit.access:type_name -> farm.v1.Access
+	45,  // 286: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	177, // 287: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	177, // 288: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	183, // 289: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	105, // 290: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 291: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	184, // 292: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	184, // 293: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 294: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	193, // 295: farm.v1.Security.token:type_name -> farm.v1.Token
+	193, // 296: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	193, // 297: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	202, // 298: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 299: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 300: farm.v1.Farm.One:input_type -> farm.v1.Call
+	137, // 301: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	207, // 302: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	141, // 303: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	149, // 304: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	151, // 305: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	159, // 306: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	161, // 307: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	163, // 308: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	128, // 309: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	163, // 310: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	130, // 311: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	132, // 312: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	185, // 313: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	186, // 314: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	188, // 315: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	187, // 316: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	190, // 317: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 318: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 319: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	138, // 320: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	208, // 321: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	165, // 322: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	150, // 323: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	151, // 324: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	160, // 325: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	162, // 326: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	164, // 327: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	129, // 328: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	164, // 329: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	131, // 330: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	133, // 331: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	126, // 332: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	189, // 333: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	189, // 334: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	189, // 335: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	191, // 336: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	318, // [318:337] is the sub-list for method output_type
+	299, // [299:318] is the sub-list for method input_type
+	299, // [299:299] is the sub-list for extension type_name
+	299, // [299:299] is the sub-list for extension extendee
+	0,   // [0:299] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20898,14 +21004,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[180].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[181].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   213,
+			NumMessages:   214,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -26,6 +26,9 @@ const notForUsers = "It is not meant for users."
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
+	"a worker tells a cell its place in a step, and reports its vote": {
+		"namespace.TaskInfo.Round", "namespace.TaskInfo.Group", "namespace.TaskInfo.Position", "namespace.RunResult.VotesToStop",
+	},
 	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
 	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
 	"the nodes record and show why a task exists, and who knows of its failure": {

@@ -14,8 +14,11 @@ import (
 // This file finds the mistakes for which a farm fails the sender of a message. They end the test, because the code under test
 // could take a returned error for an answer.
 
-// maxSent is taskopts.MaxSubmissions, whose package is no part of programs.
-const maxSent = 500
+// These limits are from package taskopts, which programs do not contain.
+const (
+	maxSubmissions = 500
+	maxSent        = 2000
+)
 
 // must ends the test after an error.
 func (f *Farm) must(err error) {
@@ -45,8 +48,12 @@ func (f *Farm) checkID(d *delivery) error {
 // checkSent returns an error if a farm would refuse the messages of a call.
 func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
 	sent, _ := r.Contents()
-	count := len(sent)
+	count := 0
 	for _, s := range sent {
+		count++
+		if !s.IsMessage && count > maxSubmissions {
+			return fmt.Errorf("%s submits %d tasks; the limit is %d", call.Call, count, maxSubmissions)
+		}
 		if err := f.checkMessage(messageOf(s)); err != nil {
 			return fmt.Errorf("a farm would refuse a message of %s in %s: %w", call.Call, call.Namespace, err)
 		}

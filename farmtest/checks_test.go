@@ -51,8 +51,8 @@ func TestFarmRefusesWhatAFarmRefuses(t *testing.T) {
 		"which has a *farmtest.Cart":     func(*Cart) { farm.To("cart").Reply((*Cart).Done).Send((*Order).Pay) },
 		"a reply goes to its sender":     func(*Cart) { request.Reply((*Order).Quoted).Send("Other.Quote") },
 		"Cart.Extra cannot be kept":      func(c *Cart) { c.Extra = make(chan int) },
-		fmt.Sprint("the limit is ", taskopts.MaxSubmissions): func(*Cart) {
-			for range taskopts.MaxSubmissions/2 + 1 {
+		fmt.Sprint("the limit is ", taskopts.MaxMessages): func(*Cart) {
+			for range taskopts.MaxMessages/2 + 1 {
 				request.Send((*Seat).Reserve, "a")
 			}
 		},

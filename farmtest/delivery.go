@@ -23,6 +23,7 @@ type delivery struct {
 	timer     string
 	reply     *host.Call       // nil unless it is a request whose sender exists
 	repliesTo host.TestOutcome // zero unless it is a reply
+	round     *roundState      // nil outside a loop
 }
 
 // Advance moves the farm's clock, and delivers the messages in the order of their times. That clock begins at the time of New.
@@ -112,7 +113,7 @@ func (f *Farm) deliver(d *delivery) {
 	switch {
 	case d.reply != nil:
 		task := farm.Task{ID: d.ID + "/reply", Namespace: d.sender, Call: d.reply.Method.(string)}
-		f.add(&delivery{Message: Message{Task: task, Arguments: d.reply.Arguments}, sender: d.sender, repliesTo: end})
+		f.add(&delivery{Message: Message{Task: task, Arguments: d.reply.Arguments}, sender: d.sender, repliesTo: end, round: d.round})
 	case end.Error != "":
 		f.t.Errorf("farmtest: a farm would park the message %s from %s to %s: %s", d.Call, d.sender, d.Namespace, end.Error)
 	}

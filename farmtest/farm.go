@@ -74,6 +74,17 @@ func Object[T any](f *Farm, namespace string) *T {
 // Call returns its result, which is nil if it has none, and its error.
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
+	v, err := f.run(f.newCall(namespace, method, args))
+	if v.IsValid() {
+		result = v.Interface()
+	}
+	f.Advance(0)
+	return result, err
+}
+
+// newCall returns the call of a client.
+func (f *Farm) newCall(namespace string, method any, args []any) *delivery {
+	f.t.Helper()
 	name, err := host.NameOf(method)
 	f.must(err)
 	f.must(checkNamespace(namespace))
@@ -81,12 +92,7 @@ func (f *Farm) Call(namespace string, method any, args ...any) (result any, err 
 		f.t.Fatalf("farmtest: give New the receiver of %s", name)
 	}
 	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
-	v, err := f.run(&delivery{Message: Message{Task: task, Arguments: args}})
-	if v.IsValid() {
-		result = v.Interface()
-	}
-	f.Advance(0)
-	return result, err
+	return &delivery{Message: Message{Task: task, Arguments: args}}
 }
 
 // Pause holds back the messages, replies and timers for a namespace, like a slow worker. Their deadlines still pass.
@@ -134,6 +140,7 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 	f.must(object.Store()) // the test can have changed the fields
 	d.attempts++
 	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: map[string]string{}}
+	r.Place = d.round.placeOf(d.Namespace)
 	maps.Copy(r.Args, d.Args)
 	maps.Copy(r.Args, f.Args)
 	call := host.TestCall{Method: d.Call, Inputs: d.Inputs, Arguments: d.Arguments, RepliesTo: d.repliesTo}
@@ -152,10 +159,16 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 func (f *Farm) commit(call *delivery, r *host.Recording) {
 	f.t.Helper()
 	own := call.Namespace
+	if r.VotesToStop.Load() && r.Place.Position >= 0 {
+		call.round.votes[own] = true
+	}
 	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && r.EndsTimer(d.timer) })
 	sent, removed := r.Contents()
 	for _, s := range sent {
 		d := &delivery{Message: messageOf(s), encoded: s.Encoded, sender: own, timer: s.Timer, reply: s.Reply}
+		if isTimer := d.Delay > 0 || !d.At.IsZero(); !isTimer {
+			d.round = call.round
+		}
 		f.must(f.checkID(d))
 		if !f.isDuplicate(d, call) {
 			f.add(d)

@@ -137,6 +137,10 @@ type TaskInfo struct {
 	SubtaskBase string `json:"subtask_base,omitempty"`
 	// RunAt is the Unix time in nanoseconds at which a user has run the task's schedule, or 0.
 	RunAt int64 `json:"run_at,omitempty"`
+	// Round, Group and Position are the results of farm.Round and farm.Group. Round is 0 outside a step.
+	Round    int      `json:"round,omitempty"`
+	Group    []string `json:"group,omitempty"`
+	Position int      `json:"position,omitempty"`
 }
 
 // TaskResult is the result of a finished task.
@@ -214,6 +218,8 @@ type RunResult struct {
 	// Submissions are the tasks that the code submitted, in order. The caller must apply them
 	// together with Delta, or neither.
 	Submissions []Submission `json:"submissions,omitempty"`
+	// VotesToStop reports whether the code has called farm.VoteToStop.
+	VotesToStop bool `json:"votesToStop,omitempty"`
 }
 
 // CallResult is the outcome of one call. If Run.Discard is set, a failed call sets Error and the

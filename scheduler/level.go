@@ -306,6 +306,8 @@ const (
 	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
 	// existing task.
 	describedConflicts = 9
+	// broadcasts is the level from which a report can have maxBroadcast submissions. See task_children.go.
+	broadcasts = 9
 	// servedCallers is the level from which waiting callers take turns with timers and messages. See deployment_turns.go.
 	servedCallers = 9
 	// uniqueSchedules is the level from which a schedule measures the period of its unique key between its own times, and

@@ -23,6 +23,18 @@ const (
 	MaxDerived     = 40      // bytes of a derived ID after the first '/'
 )
 
+// maxBroadcast replaces MaxSubmits from the level broadcasts on. So many small tasks are about one
+// portion, and MaxSubmitBytes still limits their bodies.
+const maxBroadcast = 2000
+
+// submitLimit returns the greatest number of submissions in one report.
+func (s *State) submitLimit() int {
+	if s.Level < broadcasts {
+		return MaxSubmits
+	}
+	return maxBroadcast
+}
+
 // spawnedVersion is the record format of a job that has tasks from other tasks.
 const spawnedVersion = 4
 
@@ -74,8 +86,8 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	switch {
 	case len(submits) == 0:
 		return nil, Result{Code: OK}
-	case len(submits) > MaxSubmits:
-		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), MaxSubmits)
+	case len(submits) > s.submitLimit():
+		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), s.submitLimit())
 	}
 	confined := s.confinementBelow(t)
 	if r := firstRefusal(s.depthAllowed(t, submits), confined.allowed()); r.Code != OK {

@@ -88,7 +88,8 @@ func TestReportLimits(t *testing.T) {
 		full    func(s *State)
 		want    string
 	}{
-		"number":     {submits: many(MaxSubmits+1, 0, ""), want: "limit: the task submits 501"},
+		"number":     {submits: many(MaxSubmits+1, 0, ""), full: func(s *State) { s.Level = broadcasts - 1 }, want: "limit: the task submits 501"},
+		"broadcast":  {submits: many(maxBroadcast+1, 0, ""), full: func(s *State) { s.Level = broadcasts }, want: "the limit is 2000"},
 		"bytes":      {submits: many(100, MaxSubmitBytes/100, ""), want: fmt.Sprint("the limit is ", MaxSubmitBytes)},
 		"body":       {submits: many(1, MaxBodyBytes+1, ""), want: "submission 1: the task's body"},
 		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks["a"].Depth = MaxDepth }, want: "the task has 1000 parents"},

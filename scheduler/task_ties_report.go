@@ -48,8 +48,8 @@ func (s *State) tiedSubmits(t *TaskRecord, c *Complete) ([]*Submit, Result) {
 		return c.Submits, Result{Code: OK}
 	case s.Level < tiedMessages || !t.callsMethod() || c.Access != nil:
 		return nil, refuse(Invalid, "only methods have named timers and replies, from feature level %d on", tiedMessages)
-	case max(len(c.Timers), len(c.Submits)) > MaxSubmits:
-		return nil, refuse(Limit, "the method has more than %d messages or changes of timers, which is the limit", MaxSubmits)
+	case max(len(c.Timers), len(c.Submits)) > s.submitLimit():
+		return nil, refuse(Limit, "the method has more than %d messages or changes of timers, which is the limit", s.submitLimit())
 	}
 	submits, added := slices.Clone(c.Submits), len(c.Replies)
 	for _, x := range c.Timers {

@@ -22,6 +22,7 @@ import (
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 )
@@ -127,6 +128,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	if err := c.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
+	var places round.Pipe
 	for {
 		c.callScheduler()
 		f := c.nextFrame()
@@ -151,6 +153,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 			req.delta.Put = putItem(req.delta.Put, key, item)
 		}
 		c.large = nil
+		req.place = places.Pass(req.place)
 		if req.allotment.cpus != cpus {
 			cpus = req.allotment.cpus
 			req.allotment.useProcessors(usualProcessors)

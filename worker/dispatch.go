@@ -198,6 +198,7 @@ func putItem[V any](m map[string]V, key string, value V) map[string]V {
 // newRequest returns the request that makes a child run the attempt, without the namespace.
 func newRequest(a *runner.Attempt) *request {
 	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
+	req.place = a.Place()
 	req.mayRenumber = a.Assign.MayRenumber
 	req.receivers = a.Assign.Receivers
 	if a.Namespace != nil {

@@ -121,6 +121,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit,
 	}
 	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
+	r.Task.Round, r.Task.Position, r.Task.Group = req.place.Round, req.place.Position, req.place.Group
 	r.Inputs = slices.Grow(r.Inputs, len(req.inputs))
 	for _, in := range req.inputs {
 		r.Inputs = append(r.Inputs, in)
@@ -188,7 +189,7 @@ func (req *request) taskResults() map[string]namespace.TaskResult {
 
 func successResponse(req *request, res namespace.RunResult) *response {
 	resp := &response{value: res.JSON, valueType: res.Type, valueMissing: res.Missing, valueShown: res.Shown, results: outcome.Results{Type: res.ResultType},
-		delta: delta(res.Delta), imported: res.Imported}
+		delta: delta(res.Delta), imported: res.Imported, votesToStop: res.VotesToStop}
 	if res.Display != "" {
 		resp.valueShown = []byte(res.Display)
 	}

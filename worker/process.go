@@ -21,6 +21,7 @@ import (
 	"farm/internal/run/sandbox/threadstack"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -32,6 +33,7 @@ type process struct {
 	cmd            *exec.Cmd
 	death          *subprocess.Death // nil while the process lives
 	link           *subprocess.Link
+	places         round.Pipe
 	output         *subprocess.Output
 	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
@@ -178,6 +180,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if err != nil {
 		return p.lackMemory(err, false)
 	}
+	req.place = p.places.Shorten(req.place)
 	b, err = frame.End(req.append(b))
 	if err != nil {
 		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
@@ -189,6 +192,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if r := p.link.Begin(req.timeLimit(timeout)); r != subprocess.NotInterrupted {
 		return result{interruption: r}
 	}
+	req.place = p.places.Pass(req.place)
 	if n, err := p.writeRequest(req.large, b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}

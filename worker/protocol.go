@@ -8,6 +8,7 @@ import (
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -113,6 +114,7 @@ type request struct {
 	job         string
 	subtaskBase string // as in api.Assign, like runAt
 	runAt       int64
+	place       round.Place
 	args        map[string]string
 	files       map[string][]byte
 	results     map[string][]byte // results of the tasks on which this one depends: JSON by task ID
@@ -182,6 +184,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(req.attempt))
 	b = wire.AppendString(b, req.job)
 	b = wire.AppendInt(wire.AppendString(b, req.subtaskBase), req.runAt)
+	b = req.place.Append(b)
 	b = frame.AppendMap(b, req.args, wire.AppendString)
 	b = frame.AppendItems(b, req.files)
 	b = wire.AppendString(b, req.source)
@@ -217,6 +220,7 @@ func readRequest(body []byte) (*request, error) {
 	req.imports = frame.ReadMap(r, func() namespace.Items { return frame.ReadItems(r) })
 	req.task, req.namespace, req.attempt, req.job = r.String(), r.String(), uint32(r.Uint()), r.String()
 	req.subtaskBase, req.runAt = r.String(), r.Int()
+	req.place = round.Read(r)
 	req.args = frame.ReadMap(r, r.String)
 	req.files = frame.ReadItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
@@ -257,6 +261,7 @@ type response struct {
 	following    []itemSize                 // further items of delta, which follow the frame
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
+	votesToStop  bool
 
 	patched       map[string]*attempts.LargeItem // results of the patches; not sent
 	reservedBytes int64                          // bytes of the worker's responseMemory that the response uses; not sent
@@ -278,6 +283,7 @@ func (resp *response) append(b []byte) []byte {
 		b = frame.AppendBlobs(appendInputErrors(b, resp.results.Failed), resp.results.JSON)
 		return wire.AppendString(frame.AppendBlobs(appendInputErrors(b, resp.results.Missing), resp.results.Encoded), resp.results.Type)
 	}
+	b = wire.AppendBool(b, resp.votesToStop)
 	b = wire.AppendBytes(b, resp.value)
 	b = wire.AppendString(b, resp.valueType)
 	b = frame.AppendBlobs(b, resp.results.JSON)
@@ -323,6 +329,7 @@ func readResponse(body []byte) (*response, error) {
 		resp.results.Failed, resp.results.JSON = readInputErrors(r), frame.ReadBlobs(r)
 		resp.results.Missing, resp.results.Encoded, resp.results.Type = readInputErrors(r), frame.ReadBlobs(r), r.String()
 	} else {
+		resp.votesToStop = r.Bool()
 		resp.value, resp.valueType, resp.results.JSON, resp.submitted = r.Bytes(), r.String(), frame.ReadBlobs(r), frame.ReadBlobs(r)
 		resp.valueMissing, resp.valueShown, resp.results.Missing = r.String(), r.Bytes(), readInputErrors(r)
 		resp.results.Encoded, resp.results.Type, resp.delta = frame.ReadBlobs(r), r.String(), readDelta(r)

@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -125,6 +126,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 	report.Chunks = append(report.Chunks, arguments...)
 	report.Chunks = append(report.Chunks, e.addAccess(r, a.Shared, res.response)...)
 	addCondition(r, res.response)
+	r.VotesToStop = r.Ending == api.Ending_SUCCESS && res.response.votesToStop
 	switch {
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
@@ -229,7 +231,7 @@ const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 // the worker does not trust the child.
 func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failure) {
 	size := 0
-	for _, b := range submits[:min(len(submits), namespace.MaxSubmissions)] {
+	for _, b := range submits[:min(len(submits), taskopts.MaxMessages)] {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
 			return nil, &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
@@ -237,8 +239,8 @@ func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failur
 		subtasks = append(subtasks, s)
 		size += len(b) - argumentBytes(s)
 	}
-	if len(submits) > namespace.MaxSubmissions || size > maxSubmits {
-		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
+	if len(submits) > taskopts.MaxMessages || size > maxSubmits {
+		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, taskopts.MaxMessages, maxSubmits)}
 	}
 	return subtasks, nil
 }

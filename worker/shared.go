@@ -17,6 +17,7 @@ import (
 	"farm/internal/nsimport"
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -207,12 +208,15 @@ const noResources = "farm.CPUs, farm.Memory and farm.Resource need feature level
 // noOptions is the message for an attempt that began below the level of loss limits, which is that of faults of workers.
 const noOptions = "farm.Options and farm.SubmitWithOptions need feature level 4, and this attempt began at a lower one: upgrade all nodes"
 
-// checkLevel returns a failure for code that communicates, has checkpoints, reads its resources or uses farm.Options in a
+// checkLevel returns a failure for code that communicates, has checkpoints, reads its resources or its round, or uses farm.Options in a
 // farm without these features. Old nodes could not load a namespace that keeps such code, and a leader of their release does
 // not refuse it.
 func (e *cellExecutor) checkLevel(a *attempts.Attempt) *outcome.Failure {
 	if !a.Assign.MayBlameWorker && (nsimport.UsesOptions(a.Work.GetSource()) || nsimport.UsesOptions(a.JobSpec.GetSource())) {
 		return &outcome.Failure{Kind: outcome.Invalid, Message: noOptions, Permanent: true}
+	}
+	if !a.Assign.KnowsSteps && (nsimport.UsesRounds(a.Work.GetSource()) || nsimport.UsesRounds(a.JobSpec.GetSource())) {
+		return outcome.FailureOf(outcome.Invalid, feature.RoundsInCode.Refusal(), true)
 	}
 	if f := checkCheckpoints(a); f != nil {
 		return f

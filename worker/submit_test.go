@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )
@@ -64,8 +65,9 @@ func TestChildSubmitsTooMuch(t *testing.T) {
 		source string
 		fits   bool
 	}{
-		"most": {fmt.Sprint("submit ", most, " 2000"), true}, "many": {fmt.Sprint("submit ", most+1, " 1"), false},
-		"large": {"submit 2 700000", false}, "garbled": {"garble xx", false},
+		"most": {fmt.Sprint("submit ", most, " 2000"), true}, "many": {fmt.Sprint("submit ", taskopts.MaxMessages+1, " 1"), false},
+		"broadcast": {fmt.Sprint("submit ", taskopts.MaxMessages, " 400"), true},
+		"large":     {"submit 2 700000", false}, "garbled": {"garble xx", false},
 	} {
 		l.send(l.inPrivate(task, c.source))
 		if r := l.report(task, 1); (r.Ending == api.Ending_SUCCESS) != c.fits || len(r.Submits) > 0 != c.fits {

@@ -46,6 +46,7 @@ var limitTables = []struct {
 		{"programs, attached files and output files in the farm, each counted once", "scheduler.MaxFileBytes", "bytes"},
 		{"unfinished tasks of one queue", "scheduler.MaxLive", "number"},
 		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},
+		{"the same if the further ones are messages, outside a job", "internal/taskopts.MaxMessages", "number"},
 		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
 		{"longest retention of a task (`--keep`)", "scheduler.MaxKeep", "time"},
 		{"workers", "scheduler.MaxWorkers", "number"},

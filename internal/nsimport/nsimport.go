@@ -155,6 +155,13 @@ func UsesOptions(src string) bool {
 	return strings.Contains(src, "Options") && usesFarm(src, "Options", "SubmitWithOptions")
 }
 
+// UsesRounds reports whether a cell uses a member of package farm that is about steps.
+func UsesRounds(src string) bool {
+	members := []string{"Round", "Group", "VoteToStop"}
+	isMentioned := func(name string) bool { return strings.Contains(src, name) }
+	return slices.ContainsFunc(members, isMentioned) && usesFarm(src, members...)
+}
+
 // usesFarm reports whether a cell uses one of the given members of package farm.
 func usesFarm(src string, members ...string) (found bool) {
 	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier

@@ -150,6 +150,9 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 	if s.mark() > scope.submitted {
 		return scope, errors.New("the code has submitted a task, which a later attempt would not repeat: submit and send after the last checkpoint")
 	}
+	if s.votesToStop.Load() {
+		return scope, errors.New("the code has voted to stop, which a later attempt would not repeat: vote after the last checkpoint")
+	}
 	err := scope.tx.checkUnchanged("")
 	for _, g := range scope.tx.live.guests.used {
 		if err == nil {

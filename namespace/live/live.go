@@ -338,6 +338,7 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
+	res.VotesToStop = t.submissions.votesToStop.Load()
 	l.condition = t.condition(main, len(res.Submissions) > 0)
 	if err == nil {
 		t.displayTexts(ctx, main, &res)

@@ -151,6 +151,10 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Memory":   func() int64 { return s.ownTask().Memory },
 		"Resource": func(name string) []string { return slices.Clone(s.ownTask().Resources[name]) },
 
+		"Round":      s.round,
+		"Group":      s.group,
+		"VoteToStop": s.voteToStop,
+
 		"SaveCheckpoint": s.saveCheckpoint,
 		"LoadCheckpoint": s.loadCheckpoint,
 

@@ -2,6 +2,7 @@ package live
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"farm/internal/base/text/plainjson"
 	"farm/internal/run/subtask"
@@ -18,6 +19,7 @@ type submissions struct {
 	lim     ns.Limits
 	notes   // how the code waits
 	checkpointLink
+	votesToStop atomic.Bool
 
 	mu        sync.Mutex // guards the following fields and sources
 	closed    bool

@@ -27,6 +27,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/command/argv"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -289,6 +290,7 @@ type Session struct {
 	pinned         PinnedFunc        // can be nil
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
+	groups         sentGroups
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began          map[string]uint32 // attempts in assigned that the worker has begun
 	lastMessage    time.Time         // time of the worker's last message
@@ -536,6 +538,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
+	a.KnowsSteps = feature.RoundsInCode.In(s.Level)
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {

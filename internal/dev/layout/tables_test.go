@@ -80,7 +80,7 @@ var groups = []place{
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: ".", uses: []string{"internal/run/program/host", "internal/base/text/plainjson"}, tests: []string{"engine/cell"}},
-	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names"},
+	{pkg: "farmtest", uses: []string{"internal/run/program/host", "internal/work/names", "internal/work/round"},
 		tests: []string{"api", "internal/taskopts", "replica/apiconv", "replica/validate", "scheduler"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},

@@ -66,7 +66,12 @@ func (s *Submitter) Check(t *Task) (namespace.Submission, *namespace.SubmitError
 
 // check makes the cheap checks first. They also limit the source that reaches the compiler.
 func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
-	if s.Submitted >= namespace.MaxSubmissions {
+	mayBroadcast := t.Encoded != nil && s.Job == ""
+	if mayBroadcast && s.Submitted >= taskopts.MaxMessages {
+		err := overLimit("messages that a task sends", s.Submitted+1, taskopts.MaxMessages)
+		return x, fmt.Errorf("%w: let some receivers pass the message on", err)
+	}
+	if !mayBroadcast && s.Submitted >= namespace.MaxSubmissions {
 		return x, overLimit("tasks that a task submits", s.Submitted+1, namespace.MaxSubmissions)
 	}
 	t.Delay = taskopts.SubtaskDelay(t.Delay)

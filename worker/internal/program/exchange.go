@@ -109,6 +109,7 @@ func (c *exchange) converse() (spent bool, err error) {
 	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
 		return true, os.ErrDeadlineExceeded
 	}
+	c.places.Pass(c.request.Place)
 	if n, err := c.link.Write(b); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
 		return true, &refusal{err: errStale}
 	} else if err != nil {

@@ -50,6 +50,7 @@ type methodCall struct {
 	binds        int           // of the present exchange
 	succeeded    bool          // the process assumes that its changes count
 	removes      bool          // the method has succeeded, and removes its namespace
+	votesToStop  bool          // the method has called farm.VoteToStop
 	answer       string        // the error for the caller of a deployed method, see protocol.Response.Answer
 	object       uint64        // the number for a new receiver
 	costly       bool          // as in the receiver that a new one replaces
@@ -112,6 +113,8 @@ func (c *exchange) beginCall() {
 	m, r := c.method, c.receiver
 	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
 	m.patched, m.removes, m.answer = nil, false, ""
+	m.votesToStop = false
+	c.request.Place = c.places.Shorten(c.attempt.Place())
 	if c.knowsObjects {
 		c.request.Method.Object = r.number
 	}
@@ -132,6 +135,9 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		return nil
 	case t == protocol.FrameCancelTimer:
 		return c.cancelTimer(body)
+	case t == protocol.FrameVote && c.request.Place.Round > 0:
+		c.method.votesToStop = true
+		return c.link.Reply(protocol.FrameReply, nil, nil)
 	case t == protocol.FramePhase:
 		return c.enterPhase(body)
 	case t == protocol.FrameStore:
@@ -261,6 +267,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	if c.Ending == api.Ending_SUCCESS {
 		report.Chunks = append(report.Chunks, arguments...)
 		c.Removes = x.method.removes
+		c.VotesToStop = x.method.votesToStop
 		x.subtasks.addTo(c)
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)

@@ -15,6 +15,7 @@ import (
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
+	"farm/internal/work/round"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -39,6 +40,7 @@ type process struct {
 	witness *sandbox.Witness // older than child
 	child   *sandbox.Process
 	link    *subprocess.Link
+	places  round.Pipe
 	output  *subprocess.Output
 	meter   *subprocess.Meter
 

@@ -43,6 +43,7 @@ type Tracker struct {
 	pools       []*Pool
 	held        int // reports since the last one that could not wait
 	jobSpecs    jobSpecCache
+	groups      groupSlots
 	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
 	namespaces  map[string]*CachedNamespace
 	recent      list.List // of *Namespace, the most recently used one first
@@ -135,6 +136,7 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 }
 
 func (t *Tracker) assign(in *api.Assign) bool {
+	t.groups.complete(in.Step)
 	if in.Spec != nil {
 		t.jobSpecs.put(in.Job, in.Spec)
 	}

@@ -23,6 +23,7 @@ import (
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 )
 
 // exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a request. Unless that is
@@ -84,6 +85,7 @@ func Serve(hasMain bool) {
 type connection struct {
 	callMu sync.Mutex // held from a frame until its reply, and while a call ends
 	in     *bufio.Reader
+	places round.Pipe
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *os.File
@@ -122,6 +124,7 @@ func (c *connection) nextRequest() *protocol.Request {
 	if err != nil {
 		lost(err)
 	}
+	r.Place = c.places.Pass(r.Place)
 	return r
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"farm/internal/work/names"
+	"farm/internal/work/round"
 	"farm/namespace/value"
 )
 
@@ -23,6 +24,9 @@ type Recording struct {
 	Task    string
 	Attempt uint32
 	Args    map[string]string
+	Place   round.Place
+
+	VotesToStop atomic.Bool
 
 	mu      sync.Mutex // the method can have goroutines
 	sent    []Sent
@@ -33,6 +37,7 @@ type Recording struct {
 // Sent is a recorded task or message.
 type Sent struct {
 	Description []byte // JSON, as for a worker
+	IsMessage   bool
 	Arguments   []any
 	Encoded     [][]byte // the arguments as they travel
 	ID          string
@@ -78,7 +83,7 @@ func (r *Recording) Send(l Letter) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := Sent{Timer: l.Timer, Encoded: call.arguments}
+	s := Sent{IsMessage: true, Timer: l.Timer, Encoded: call.arguments}
 	if s.Description, err = encodeWith(l.Options, struct{ Namespace, Call string }{l.Namespace, call.name}); err != nil {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
@@ -60,6 +61,8 @@ const (
 	FrameRemove = 16
 	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs Method.MayTie.
 	FrameCancelTimer = 17
+	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
+	FrameVote = 18
 )
 
 // Events in FrameTemp.
@@ -157,7 +160,8 @@ type Request struct {
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
 	Folder  FolderState
-	Method  *Method // nil unless the task has a namespace
+	Method  *Method     // nil unless the task has a namespace
+	Place   round.Place // only with Method; see round.Pipe for its group
 }
 
 // Append appends the body of the frame.
@@ -173,8 +177,15 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
-	return r.Method.appendTies(b)
+	b = r.Method.appendTies(b)
+	if r.Place.Round > 0 {
+		b = r.Place.Append(append(b, placeMark))
+	}
+	return b
 }
+
+// placeMark begins the place of a method in its step. An earlier program ignores it.
+const placeMark = 9
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
 const encodedMark = 2
@@ -225,6 +236,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.readEncoded(in)
 	r.Method.readObject(in)
 	r.Method.readTies(in)
+	if skipMark(in, placeMark) {
+		r.Place = round.Read(in)
+	}
 	return r, in.Err()
 }
 

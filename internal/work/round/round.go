@@ -1,0 +1,72 @@
+// Package round carries the place of a task in a step from the leader to the running code.
+//
+// Each task of a step can ask for the whole group. If each request contained it, a round over n
+// namespaces would move n² names. So both ends of a connection remember it: a worker's stream keeps
+// GroupSlots groups, and the pipe to a process keeps the last one.
+package round
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+	"farm/internal/wire/frame"
+)
+
+// GroupSlots is the number of groups that a worker keeps for its stream. It is a part of the
+// protocol, see api.StepPlace.
+const GroupSlots = 64
+
+// Place is the place of a task in a step. It is zero for all other tasks.
+type Place struct {
+	Round    int      // from 1
+	Position int      // of the task's namespace in the group, or -1
+	Group    []string // shared, so nobody changes it
+}
+
+// MustExist panics outside a step, where any answer of the named function of package farm could
+// lead to a wrong result.
+func (p Place) MustExist(function string) {
+	if p.Round == 0 {
+		panic("farm." + function + ": this task is not part of a step: run it in a group of namespaces or with --rounds, " +
+			"on nodes and workers with feature level 9")
+	}
+}
+
+// SameGroup reports whether two groups are equal. It takes constant time if they share memory.
+func SameGroup(a, b []string) bool {
+	isShared := len(a) == len(b) && len(a) > 0 && &a[0] == &b[0]
+	return isShared || slices.Equal(a, b)
+}
+
+// Append appends the encoding of the place.
+func (p Place) Append(b []byte) []byte {
+	b = wire.AppendInt(b, int64(p.Round))
+	b = wire.AppendInt(b, int64(p.Position))
+	return frame.AppendStrings(b, p.Group)
+}
+
+// Read is the opposite of Append.
+func Read(r *wire.Reader) Place {
+	return Place{Round: int(r.Int()), Position: int(r.Int()), Group: frame.ReadStrings(r)}
+}
+
+// Pipe is one end of the pipe between a worker and a process. The zero value is ready for use.
+type Pipe struct{ last []string }
+
+// Shorten returns the place without its group if the other end has that group.
+func (c *Pipe) Shorten(p Place) Place {
+	if SameGroup(p.Group, c.last) {
+		p.Group = nil
+	}
+	return p
+}
+
+// Pass records that a place has gone through the pipe, and returns it with its group.
+func (c *Pipe) Pass(p Place) Place {
+	if len(p.Group) > 0 {
+		c.last = p.Group
+	} else if p.Round > 0 {
+		p.Group = c.last
+	}
+	return p
+}
