@@ -287,6 +287,61 @@ func (NamedFile_Scope) EnumDescriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{6, 0}
 }
 
+type ChangeStep_Change int32
+
+const (
+	ChangeStep_UNSPECIFIED ChangeStep_Change = 0
+	ChangeStep_SEAL        ChangeStep_Change = 1 // the client submits no further cell
+	ChangeStep_STOP        ChangeStep_Change = 2 // the loop begins no further round
+	ChangeStep_UNDO        ChangeStep_Change = 3 // ends its tasks; the client then restores Step.changed
+	ChangeStep_REMOVE      ChangeStep_Change = 4 // forgets a loop
+)
+
+// Enum value maps for ChangeStep_Change.
+var (
+	ChangeStep_Change_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "SEAL",
+		2: "STOP",
+		3: "UNDO",
+		4: "REMOVE",
+	}
+	ChangeStep_Change_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"SEAL":        1,
+		"STOP":        2,
+		"UNDO":        3,
+		"REMOVE":      4,
+	}
+)
+
+func (x ChangeStep_Change) Enum() *ChangeStep_Change {
+	p := new(ChangeStep_Change)
+	*p = x
+	return p
+}
+
+func (x ChangeStep_Change) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ChangeStep_Change) Descriptor() protoreflect.EnumDescriptor {
+	return file_farm_proto_enumTypes[4].Descriptor()
+}
+
+func (ChangeStep_Change) Type() protoreflect.EnumType {
+	return &file_farm_proto_enumTypes[4]
+}
+
+func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ChangeStep_Change.Descriptor instead.
+func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{206, 0}
+}
+
 type Calls struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
@@ -402,6 +457,10 @@ type Call struct {
 	//	*Call_Hear
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
+	//	*Call_OpenStep
+	//	*Call_ChangeStep
+	//	*Call_GetStep
+	//	*Call_ListLoops
 	//	*Call_Get
 	//	*Call_Set
 	//	*Call_Delete
@@ -669,6 +728,42 @@ func (x *Call) GetListMessages() *ListMessages {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListMessages); ok {
 			return x.ListMessages
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetOpenStep() *OpenStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_OpenStep); ok {
+			return x.OpenStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetChangeStep() *ChangeStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ChangeStep); ok {
+			return x.ChangeStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetStep() *GetStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetStep); ok {
+			return x.GetStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListLoops() *ListLoops {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListLoops); ok {
+			return x.ListLoops
 		}
 	}
 	return nil
@@ -1201,6 +1296,22 @@ type Call_ListMessages struct {
 	ListMessages *ListMessages `protobuf:"bytes,2100,opt,name=list_messages,json=listMessages,proto3,oneof"`
 }
 
+type Call_OpenStep struct {
+	OpenStep *OpenStep `protobuf:"bytes,2300,opt,name=open_step,json=openStep,proto3,oneof"`
+}
+
+type Call_ChangeStep struct {
+	ChangeStep *ChangeStep `protobuf:"bytes,2301,opt,name=change_step,json=changeStep,proto3,oneof"`
+}
+
+type Call_GetStep struct {
+	GetStep *GetStep `protobuf:"bytes,2302,opt,name=get_step,json=getStep,proto3,oneof"`
+}
+
+type Call_ListLoops struct {
+	ListLoops *ListLoops `protobuf:"bytes,2303,opt,name=list_loops,json=listLoops,proto3,oneof"`
+}
+
 type Call_Get struct {
 	Get *GetKey `protobuf:"bytes,20,opt,name=get,proto3,oneof"`
 }
@@ -1437,6 +1548,14 @@ func (*Call_ListMapTasks) isCall_Op() {}
 
 func (*Call_ListMessages) isCall_Op() {}
 
+func (*Call_OpenStep) isCall_Op() {}
+
+func (*Call_ChangeStep) isCall_Op() {}
+
+func (*Call_GetStep) isCall_Op() {}
+
+func (*Call_ListLoops) isCall_Op() {}
+
 func (*Call_Get) isCall_Op() {}
 
 func (*Call_Set) isCall_Op() {}
@@ -1555,6 +1674,8 @@ type Reply struct {
 	//	*Reply_Activity
 	//	*Reply_CallCounts
 	//	*Reply_Messages
+	//	*Reply_Step
+	//	*Reply_Loops
 	//	*Reply_Variable
 	//	*Reply_Variables
 	//	*Reply_Namespaces
@@ -1715,6 +1836,24 @@ func (x *Reply) GetMessages() *MessageList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Messages); ok {
 			return x.Messages
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetStep() *Step {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Step); ok {
+			return x.Step
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetLoops() *LoopList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Loops); ok {
+			return x.Loops
 		}
 	}
 	return nil
@@ -1951,6 +2090,14 @@ type Reply_Messages struct {
 	Messages *MessageList `protobuf:"bytes,2100,opt,name=messages,proto3,oneof"`
 }
 
+type Reply_Step struct {
+	Step *Step `protobuf:"bytes,2300,opt,name=step,proto3,oneof"` // for OpenStep, ChangeStep, GetStep
+}
+
+type Reply_Loops struct {
+	Loops *LoopList `protobuf:"bytes,2303,opt,name=loops,proto3,oneof"`
+}
+
 type Reply_Variable struct {
 	Variable *Variable `protobuf:"bytes,20,opt,name=variable,proto3,oneof"`
 }
@@ -2052,6 +2199,10 @@ func (*Reply_Activity) isReply_Result() {}
 func (*Reply_CallCounts) isReply_Result() {}
 
 func (*Reply_Messages) isReply_Result() {}
+
+func (*Reply_Step) isReply_Result() {}
+
+func (*Reply_Loops) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
 
@@ -2658,7 +2809,9 @@ type Submit struct {
 	ReuseJob string `protobuf:"bytes,1180,opt,name=reuse_job,json=reuseJob,proto3" json:"reuse_job,omitempty"` // with reuse, unless it is empty: only the tasks of this job count. From feature level 5
 	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error NOT_FOUND. Unanswered
 	// calls can overtake each other, and this keeps their order. Nodes ignore this field below feature level 8.
-	Follows       string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
+	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
+	// ID of the step whose cell the task is. Before its OpenStep, the reply is the error NOT_FOUND. From feature level 9.
+	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2948,6 +3101,13 @@ func (x *Submit) GetReuseJob() string {
 func (x *Submit) GetFollows() string {
 	if x != nil {
 		return x.Follows
+	}
+	return ""
+}
+
+func (x *Submit) GetStep() string {
+	if x != nil {
+		return x.Step
 	}
 	return ""
 }
@@ -5541,6 +5701,7 @@ type RestoreNamespace struct {
 	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Unless it is 0, the task fails if the namespace has another version at its turn. From feature level 8.
 	Expected      uint64 `protobuf:"varint,2100,opt,name=expected,proto3" json:"expected,omitempty"`
+	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"` // replaces the versions: the task takes back this step, after its ChangeStep. From feature level 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5601,6 +5762,13 @@ func (x *RestoreNamespace) GetExpected() uint64 {
 		return x.Expected
 	}
 	return 0
+}
+
+func (x *RestoreNamespace) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
 }
 
 // ForkNamespace copies a namespace. The copy contains the items that the namespace has when the
@@ -10708,7 +10876,9 @@ type MessageList struct {
 	Due   uint64                 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
-	Failed        []*Task `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Failed        []*Task  `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Cells         uint64   `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"` // namespaces in which the cell of a plain step runs or waits for its turn
+	Loops         []string `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`  // loops in the middle of a round there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10753,6 +10923,20 @@ func (x *MessageList) GetDue() uint64 {
 func (x *MessageList) GetFailed() []*Task {
 	if x != nil {
 		return x.Failed
+	}
+	return nil
+}
+
+func (x *MessageList) GetCells() uint64 {
+	if x != nil {
+		return x.Cells
+	}
+	return 0
+}
+
+func (x *MessageList) GetLoops() []string {
+	if x != nil {
+		return x.Loops
 	}
 	return nil
 }
@@ -18589,6 +18773,493 @@ func (x *BackupData) GetData() []byte {
 	return nil
 }
 
+// OpenStep begins a step, or continues the one with its ID. The client of a plain step then submits the cells. From feature level 9.
+type OpenStep struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespaces []string               `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Messages   bool                   `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"` // the client waits for the messages
+	Resume     bool                   `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`     // failed cells run again
+	Rounds     uint64                 `protobuf:"varint,5,opt,name=rounds,proto3" json:"rounds,omitempty"`     // 0: a plain step
+	// The cell of a loop, as for the first namespace. With resume, failed messages run again with its program and options.
+	Task          *Submit `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`
+	Details       bool    `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"` // as in GetStep
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenStep) Reset() {
+	*x = OpenStep{}
+	mi := &file_farm_proto_msgTypes[205]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenStep) ProtoMessage() {}
+
+func (x *OpenStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[205]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
+func (*OpenStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{205}
+}
+
+func (x *OpenStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *OpenStep) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *OpenStep) GetMessages() bool {
+	if x != nil {
+		return x.Messages
+	}
+	return false
+}
+
+func (x *OpenStep) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *OpenStep) GetRounds() uint64 {
+	if x != nil {
+		return x.Rounds
+	}
+	return 0
+}
+
+func (x *OpenStep) GetTask() *Submit {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *OpenStep) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
+// ChangeStep changes a step. From feature level 9.
+type ChangeStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Change        ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeStep) Reset() {
+	*x = ChangeStep{}
+	mi := &file_farm_proto_msgTypes[206]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeStep) ProtoMessage() {}
+
+func (x *ChangeStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[206]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
+func (*ChangeStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{206}
+}
+
+func (x *ChangeStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ChangeStep) GetChange() ChangeStep_Change {
+	if x != nil {
+		return x.Change
+	}
+	return ChangeStep_UNSPECIFIED
+}
+
+type GetStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Details       bool                   `protobuf:"varint,2,opt,name=details,proto3" json:"details,omitempty"` // the answer has the lists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetStep) Reset() {
+	*x = GetStep{}
+	mi := &file_farm_proto_msgTypes[207]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetStep) ProtoMessage() {}
+
+func (x *GetStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[207]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
+func (*GetStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{207}
+}
+
+func (x *GetStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *GetStep) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
+// ListLoops asks for the running, failed and recently stopped loops.
+type ListLoops struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLoops) Reset() {
+	*x = ListLoops{}
+	mi := &file_farm_proto_msgTypes[208]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLoops) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLoops) ProtoMessage() {}
+
+func (x *ListLoops) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[208]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
+func (*ListLoops) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{208}
+}
+
+// Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
+type Step struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Undone   bool                   `protobuf:"varint,2,opt,name=undone,proto3" json:"undone,omitempty"`
+	Began    int64                  `protobuf:"varint,3,opt,name=began,proto3" json:"began,omitempty"`
+	Active   int64                  `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"` // time of its last event
+	Cells    uint64                 `protobuf:"varint,5,opt,name=cells,proto3" json:"cells,omitempty"`   // unfinished ones, like messages
+	Messages uint64                 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Of a loop.
+	State    string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
+	Rounds   uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Done     uint64 `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
+	Stopping bool   `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Agreed   bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`  // all namespaces have voted to stop
+	Problem  string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // the reason why it does not continue, or empty
+	Work     string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`       // the beginning of its code, or its method
+	// Details. The numbers are positions in namespaces.
+	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
+	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
+	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded, but not the cell
+	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
+	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
+	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
+	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages of a loop, as in MessageList
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_farm_proto_msgTypes[209]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[209]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{209}
+}
+
+func (x *Step) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Step) GetUndone() bool {
+	if x != nil {
+		return x.Undone
+	}
+	return false
+}
+
+func (x *Step) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *Step) GetActive() int64 {
+	if x != nil {
+		return x.Active
+	}
+	return 0
+}
+
+func (x *Step) GetCells() uint64 {
+	if x != nil {
+		return x.Cells
+	}
+	return 0
+}
+
+func (x *Step) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *Step) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Step) GetRounds() uint64 {
+	if x != nil {
+		return x.Rounds
+	}
+	return 0
+}
+
+func (x *Step) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *Step) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *Step) GetAgreed() bool {
+	if x != nil {
+		return x.Agreed
+	}
+	return false
+}
+
+func (x *Step) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Step) GetWork() string {
+	if x != nil {
+		return x.Work
+	}
+	return ""
+}
+
+func (x *Step) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *Step) GetTasks() []string {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Step) GetSucceeded() []uint32 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return nil
+}
+
+func (x *Step) GetOvertaken() []uint32 {
+	if x != nil {
+		return x.Overtaken
+	}
+	return nil
+}
+
+func (x *Step) GetChanged() []uint32 {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *Step) GetReplaced() []uint32 {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *Step) GetObstacles() map[uint32]string {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+func (x *Step) GetFailed() []*Task {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+type LoopList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Loops         []*Step                `protobuf:"bytes,1,rep,name=loops,proto3" json:"loops,omitempty"` // with namespaces, but no other details
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoopList) Reset() {
+	*x = LoopList{}
+	mi := &file_farm_proto_msgTypes[210]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoopList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoopList) ProtoMessage() {}
+
+func (x *LoopList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[210]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
+func (*LoopList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{210}
+}
+
+func (x *LoopList) GetLoops() []*Step {
+	if x != nil {
+		return x.Loops
+	}
+	return nil
+}
+
 var File_farm_proto protoreflect.FileDescriptor
 
 const file_farm_proto_rawDesc = "" +
@@ -18598,7 +19269,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xde\x1d\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb0\x1f\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -18623,7 +19294,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06detach\x18\x7f \x01(\v2\x0f.farm.v1.DetachH\x00R\x06detach\x12$\n" +
 	"\x04hear\x18\x98\x11 \x01(\v2\r.farm.v1.HearH\x00R\x04hear\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
-	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
+	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x121\n" +
+	"\topen_step\x18\xfc\x11 \x01(\v2\x11.farm.v1.OpenStepH\x00R\bopenStep\x127\n" +
+	"\vchange_step\x18\xfd\x11 \x01(\v2\x13.farm.v1.ChangeStepH\x00R\n" +
+	"changeStep\x12.\n" +
+	"\bget_step\x18\xfe\x11 \x01(\v2\x10.farm.v1.GetStepH\x00R\agetStep\x124\n" +
+	"\n" +
+	"list_loops\x18\xff\x11 \x01(\v2\x12.farm.v1.ListLoopsH\x00R\tlistLoops\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
 	"\x03set\x18\x15 \x01(\v2\x0f.farm.v1.SetKeyH\x00R\x03set\x12,\n" +
 	"\x06delete\x18\x16 \x01(\v2\x12.farm.v1.DeleteKeyH\x00R\x06delete\x12B\n" +
@@ -18685,7 +19362,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\x98\f\n" +
+	"\x02op\"\xea\f\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -18700,7 +19377,9 @@ const file_farm_proto_rawDesc = "" +
 	"\bactivity\x18} \x01(\v2\x11.farm.v1.ActivityH\x00R\bactivity\x126\n" +
 	"\vcall_counts\x18~ \x01(\v2\x13.farm.v1.CallCountsH\x00R\n" +
 	"callCounts\x123\n" +
-	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12/\n" +
+	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12$\n" +
+	"\x04step\x18\xfc\x11 \x01(\v2\r.farm.v1.StepH\x00R\x04step\x12*\n" +
+	"\x05loops\x18\xff\x11 \x01(\v2\x11.farm.v1.LoopListH\x00R\x05loops\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
 	"\n" +
@@ -18789,7 +19468,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xd4\b\n" +
+	" \x01(\tR\rchangedCommon\"\xe9\b\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -18831,7 +19510,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x12\x15\n" +
 	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x12\x1c\n" +
 	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
-	"\afollows\x18j \x01(\tR\afollows\x1a<\n" +
+	"\afollows\x18j \x01(\tR\afollows\x12\x13\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -19029,12 +19709,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"w\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x8c\x01\n" +
 	"\x10RestoreNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1b\n" +
-	"\bexpected\x18\xb4\x10 \x01(\x04R\bexpected\"Q\n" +
+	"\bexpected\x18\xb4\x10 \x01(\x04R\bexpected\x12\x13\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\"Q\n" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -19536,10 +20217,12 @@ const file_farm_proto_rawDesc = "" +
 	"\aorigins\x18\x01 \x03(\tR\aorigins\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x02 \x03(\tR\n" +
-	"namespaces\"F\n" +
+	"namespaces\"t\n" +
 	"\vMessageList\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
-	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\"f\n" +
+	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x15\n" +
+	"\x05cells\x18\xfc\x11 \x01(\x04R\x05cells\x12\x15\n" +
+	"\x05loops\x18\xfd\x11 \x03(\tR\x05loops\"f\n" +
 	"\fVariableInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -20233,7 +20916,62 @@ const file_farm_proto_rawDesc = "" +
 	"\rBackupRequest\" \n" +
 	"\n" +
 	"BackupData\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data*\x9a\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xc5\x01\n" +
+	"\bOpenStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\tR\n" +
+	"namespaces\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\bR\bmessages\x12\x16\n" +
+	"\x06resume\x18\x04 \x01(\bR\x06resume\x12\x16\n" +
+	"\x06rounds\x18\x05 \x01(\x04R\x06rounds\x12#\n" +
+	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
+	"\adetails\x18\a \x01(\bR\adetails\"\x95\x01\n" +
+	"\n" +
+	"ChangeStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"C\n" +
+	"\x06Change\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\b\n" +
+	"\x04SEAL\x10\x01\x12\b\n" +
+	"\x04STOP\x10\x02\x12\b\n" +
+	"\x04UNDO\x10\x03\x12\n" +
+	"\n" +
+	"\x06REMOVE\x10\x04\"3\n" +
+	"\aGetStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\adetails\x18\x02 \x01(\bR\adetails\"\v\n" +
+	"\tListLoops\"\xfb\x04\n" +
+	"\x04Step\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
+	"\x05began\x18\x03 \x01(\x03R\x05began\x12\x16\n" +
+	"\x06active\x18\x04 \x01(\x03R\x06active\x12\x14\n" +
+	"\x05cells\x18\x05 \x01(\x04R\x05cells\x12\x1a\n" +
+	"\bmessages\x18\x06 \x01(\x04R\bmessages\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
+	"\x06rounds\x18\b \x01(\x04R\x06rounds\x12\x12\n" +
+	"\x04done\x18\t \x01(\x04R\x04done\x12\x1a\n" +
+	"\bstopping\x18\n" +
+	" \x01(\bR\bstopping\x12\x16\n" +
+	"\x06agreed\x18\v \x01(\bR\x06agreed\x12\x18\n" +
+	"\aproblem\x18\f \x01(\tR\aproblem\x12\x12\n" +
+	"\x04work\x18\r \x01(\tR\x04work\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x14 \x03(\tR\n" +
+	"namespaces\x12\x14\n" +
+	"\x05tasks\x18\x15 \x03(\tR\x05tasks\x12\x1c\n" +
+	"\tsucceeded\x18\x16 \x03(\rR\tsucceeded\x12\x1c\n" +
+	"\tovertaken\x18\x17 \x03(\rR\tovertaken\x12\x18\n" +
+	"\achanged\x18\x18 \x03(\rR\achanged\x12\x1a\n" +
+	"\breplaced\x18\x19 \x03(\rR\breplaced\x12:\n" +
+	"\tobstacles\x18\x1a \x03(\v2\x1c.farm.v1.Step.ObstaclesEntryR\tobstacles\x12%\n" +
+	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x1a<\n" +
+	"\x0eObstaclesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"/\n" +
+	"\bLoopList\x12#\n" +
+	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops*\x9a\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -20308,571 +21046,590 @@ func file_farm_proto_rawDescGZIP() []byte {
 	return file_farm_proto_rawDescData
 }
 
-var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 214)
+var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
 	(Ending)(0),               // 2: farm.v1.Ending
 	(NamedFile_Scope)(0),      // 3: farm.v1.NamedFile.Scope
-	(*Calls)(nil),             // 4: farm.v1.Calls
-	(*Replies)(nil),           // 5: farm.v1.Replies
-	(*Call)(nil),              // 6: farm.v1.Call
-	(*Reply)(nil),             // 7: farm.v1.Reply
-	(*Error)(nil),             // 8: farm.v1.Error
-	(*Work)(nil),              // 9: farm.v1.Work
-	(*NamedFile)(nil),         // 10: farm.v1.NamedFile
-	(*LeftFiles)(nil),         // 11: farm.v1.LeftFiles
-	(*Submit)(nil),            // 12: farm.v1.Submit
-	(*RetryTask)(nil),         // 13: farm.v1.RetryTask
-	(*DropTask)(nil),          // 14: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 15: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 16: farm.v1.Refusals
-	(*Refusal)(nil),           // 17: farm.v1.Refusal
-	(*Schedule)(nil),          // 18: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 19: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 20: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 21: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 22: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
-	(*Deployment)(nil),        // 24: farm.v1.Deployment
-	(*Signature)(nil),         // 25: farm.v1.Signature
-	(*ListMethods)(nil),       // 26: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 27: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 28: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 29: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 30: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 31: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 32: farm.v1.Unique
-	(*ListQueues)(nil),        // 33: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 34: farm.v1.SetQueue
-	(*Rate)(nil),              // 35: farm.v1.Rate
-	(*QueueList)(nil),         // 36: farm.v1.QueueList
-	(*Queue)(nil),             // 37: farm.v1.Queue
-	(*QueueKey)(nil),          // 38: farm.v1.QueueKey
-	(*Wait)(nil),              // 39: farm.v1.Wait
-	(*Cancel)(nil),            // 40: farm.v1.Cancel
-	(*Hear)(nil),              // 41: farm.v1.Hear
-	(*Detach)(nil),            // 42: farm.v1.Detach
-	(*GetTask)(nil),           // 43: farm.v1.GetTask
-	(*ListTasks)(nil),         // 44: farm.v1.ListTasks
-	(*GetKey)(nil),            // 45: farm.v1.GetKey
-	(*SetKey)(nil),            // 46: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 47: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 48: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 49: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 50: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 51: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 52: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 53: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 54: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 55: farm.v1.CheckCode
-	(*Findings)(nil),          // 56: farm.v1.Findings
-	(*Finding)(nil),           // 57: farm.v1.Finding
-	(*OpenJob)(nil),           // 58: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 59: farm.v1.JobSpec
-	(*Here)(nil),              // 60: farm.v1.Here
-	(*FileID)(nil),            // 61: farm.v1.FileID
-	(*SealJob)(nil),           // 62: farm.v1.SealJob
-	(*GetJob)(nil),            // 63: farm.v1.GetJob
-	(*LimitJob)(nil),          // 64: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 65: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 66: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 67: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 68: farm.v1.JobLimits
-	(*Receipt)(nil),           // 69: farm.v1.Receipt
-	(*ListJobs)(nil),          // 70: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 71: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 72: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 73: farm.v1.StopWorker
-	(*Task)(nil),              // 74: farm.v1.Task
-	(*AttemptLog)(nil),        // 75: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 76: farm.v1.TaskError
-	(*Outcome)(nil),           // 77: farm.v1.Outcome
-	(*SlowStep)(nil),          // 78: farm.v1.SlowStep
-	(*InputError)(nil),        // 79: farm.v1.InputError
-	(*FailureList)(nil),       // 80: farm.v1.FailureList
-	(*Failure)(nil),           // 81: farm.v1.Failure
-	(*TaskList)(nil),          // 82: farm.v1.TaskList
-	(*InputRange)(nil),        // 83: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 84: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 85: farm.v1.GetActivity
-	(*Activity)(nil),          // 86: farm.v1.Activity
-	(*CountCalls)(nil),        // 87: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 88: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 89: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 90: farm.v1.GetOverview
-	(*Overview)(nil),          // 91: farm.v1.Overview
-	(*QueueActivity)(nil),     // 92: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 93: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 94: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 95: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 96: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 97: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 98: farm.v1.GetWork
-	(*TaskWork)(nil),          // 99: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 100: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 101: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 102: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 103: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 104: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 105: farm.v1.Variable
-	(*NamespaceList)(nil),     // 106: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 107: farm.v1.Namespace
-	(*History)(nil),           // 108: farm.v1.History
-	(*Version)(nil),           // 109: farm.v1.Version
-	(*ListMessages)(nil),      // 110: farm.v1.ListMessages
-	(*MessageList)(nil),       // 111: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 112: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 113: farm.v1.Declaration
-	(*Job)(nil),               // 114: farm.v1.Job
-	(*JobWorker)(nil),         // 115: farm.v1.JobWorker
-	(*Straggler)(nil),         // 116: farm.v1.Straggler
-	(*JobWait)(nil),           // 117: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 118: farm.v1.RemoveJob
-	(*JobList)(nil),           // 119: farm.v1.JobList
-	(*Status)(nil),            // 120: farm.v1.Status
-	(*Retention)(nil),         // 121: farm.v1.Retention
-	(*QueueRetention)(nil),    // 122: farm.v1.QueueRetention
-	(*Problem)(nil),           // 123: farm.v1.Problem
-	(*LimitUsage)(nil),        // 124: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 125: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 126: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 127: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 128: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 129: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 130: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 131: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 132: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 133: farm.v1.TidyReply
-	(*Mark)(nil),              // 134: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 135: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 136: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 137: farm.v1.WatchRequest
-	(*Event)(nil),             // 138: farm.v1.Event
-	(*Output)(nil),            // 139: farm.v1.Output
-	(*Progress)(nil),          // 140: farm.v1.Progress
-	(*FromWorker)(nil),        // 141: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 142: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 143: farm.v1.CheckpointReply
-	(*Use)(nil),               // 144: farm.v1.Use
-	(*Slots)(nil),             // 145: farm.v1.Slots
-	(*Hello)(nil),             // 146: farm.v1.Hello
-	(*Resources)(nil),         // 147: farm.v1.Resources
-	(*Usage)(nil),             // 148: farm.v1.Usage
-	(*LocateRequest)(nil),     // 149: farm.v1.LocateRequest
-	(*Location)(nil),          // 150: farm.v1.Location
-	(*Piece)(nil),             // 151: farm.v1.Piece
-	(*AttemptRef)(nil),        // 152: farm.v1.AttemptRef
-	(*Complete)(nil),          // 153: farm.v1.Complete
-	(*Condition)(nil),         // 154: farm.v1.Condition
-	(*Item)(nil),              // 155: farm.v1.Item
-	(*Manifest)(nil),          // 156: farm.v1.Manifest
-	(*Attachments)(nil),       // 157: farm.v1.Attachments
-	(*Executable)(nil),        // 158: farm.v1.Executable
-	(*OfferParts)(nil),        // 159: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 160: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 161: farm.v1.PutParts
-	(*PartsKept)(nil),         // 162: farm.v1.PartsKept
-	(*GetParts)(nil),          // 163: farm.v1.GetParts
-	(*PartsFound)(nil),        // 164: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 165: farm.v1.ToWorker
-	(*Instruction)(nil),       // 166: farm.v1.Instruction
-	(*Welcome)(nil),           // 167: farm.v1.Welcome
-	(*Assign)(nil),            // 168: farm.v1.Assign
-	(*StepPlace)(nil),         // 169: farm.v1.StepPlace
-	(*Dependency)(nil),        // 170: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 171: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 172: farm.v1.TimerChange
-	(*Misfit)(nil),            // 173: farm.v1.Misfit
-	(*Load)(nil),              // 174: farm.v1.Load
-	(*Shared)(nil),            // 175: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 176: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 177: farm.v1.Stamp
-	(*Access)(nil),            // 178: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 179: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 180: farm.v1.Commit
-	(*ReadVariables)(nil),     // 181: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 182: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 183: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 184: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 185: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 186: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 187: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 188: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 189: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 190: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 191: farm.v1.TrustReply
-	(*Security)(nil),          // 192: farm.v1.Security
-	(*Token)(nil),             // 193: farm.v1.Token
-	(*CreateToken)(nil),       // 194: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 195: farm.v1.ListTokens
-	(*TokenList)(nil),         // 196: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 197: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 198: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 199: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 200: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 201: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 202: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 203: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 204: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 205: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 206: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 207: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 208: farm.v1.BackupData
-	nil,                       // 209: farm.v1.Work.ArgsEntry
-	nil,                       // 210: farm.v1.Work.FilesEntry
-	nil,                       // 211: farm.v1.Submit.ResourcesEntry
-	nil,                       // 212: farm.v1.JobSpec.FilesEntry
-	nil,                       // 213: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 214: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 215: farm.v1.Overview.TasksEntry
-	nil,                       // 216: farm.v1.TaskWork.FilesEntry
-	nil,                       // 217: farm.v1.Resources.CountedEntry
+	(ChangeStep_Change)(0),    // 4: farm.v1.ChangeStep.Change
+	(*Calls)(nil),             // 5: farm.v1.Calls
+	(*Replies)(nil),           // 6: farm.v1.Replies
+	(*Call)(nil),              // 7: farm.v1.Call
+	(*Reply)(nil),             // 8: farm.v1.Reply
+	(*Error)(nil),             // 9: farm.v1.Error
+	(*Work)(nil),              // 10: farm.v1.Work
+	(*NamedFile)(nil),         // 11: farm.v1.NamedFile
+	(*LeftFiles)(nil),         // 12: farm.v1.LeftFiles
+	(*Submit)(nil),            // 13: farm.v1.Submit
+	(*RetryTask)(nil),         // 14: farm.v1.RetryTask
+	(*DropTask)(nil),          // 15: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 16: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 17: farm.v1.Refusals
+	(*Refusal)(nil),           // 18: farm.v1.Refusal
+	(*Schedule)(nil),          // 19: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 20: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 21: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 22: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 23: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 24: farm.v1.ChangeSchedule
+	(*Deployment)(nil),        // 25: farm.v1.Deployment
+	(*Signature)(nil),         // 26: farm.v1.Signature
+	(*ListMethods)(nil),       // 27: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 28: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 29: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 30: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 31: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 32: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 33: farm.v1.Unique
+	(*ListQueues)(nil),        // 34: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 35: farm.v1.SetQueue
+	(*Rate)(nil),              // 36: farm.v1.Rate
+	(*QueueList)(nil),         // 37: farm.v1.QueueList
+	(*Queue)(nil),             // 38: farm.v1.Queue
+	(*QueueKey)(nil),          // 39: farm.v1.QueueKey
+	(*Wait)(nil),              // 40: farm.v1.Wait
+	(*Cancel)(nil),            // 41: farm.v1.Cancel
+	(*Hear)(nil),              // 42: farm.v1.Hear
+	(*Detach)(nil),            // 43: farm.v1.Detach
+	(*GetTask)(nil),           // 44: farm.v1.GetTask
+	(*ListTasks)(nil),         // 45: farm.v1.ListTasks
+	(*GetKey)(nil),            // 46: farm.v1.GetKey
+	(*SetKey)(nil),            // 47: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 48: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 49: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 50: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 51: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 52: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 53: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 54: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 55: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 56: farm.v1.CheckCode
+	(*Findings)(nil),          // 57: farm.v1.Findings
+	(*Finding)(nil),           // 58: farm.v1.Finding
+	(*OpenJob)(nil),           // 59: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 60: farm.v1.JobSpec
+	(*Here)(nil),              // 61: farm.v1.Here
+	(*FileID)(nil),            // 62: farm.v1.FileID
+	(*SealJob)(nil),           // 63: farm.v1.SealJob
+	(*GetJob)(nil),            // 64: farm.v1.GetJob
+	(*LimitJob)(nil),          // 65: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 66: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 67: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 68: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 69: farm.v1.JobLimits
+	(*Receipt)(nil),           // 70: farm.v1.Receipt
+	(*ListJobs)(nil),          // 71: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 72: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 73: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 74: farm.v1.StopWorker
+	(*Task)(nil),              // 75: farm.v1.Task
+	(*AttemptLog)(nil),        // 76: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 77: farm.v1.TaskError
+	(*Outcome)(nil),           // 78: farm.v1.Outcome
+	(*SlowStep)(nil),          // 79: farm.v1.SlowStep
+	(*InputError)(nil),        // 80: farm.v1.InputError
+	(*FailureList)(nil),       // 81: farm.v1.FailureList
+	(*Failure)(nil),           // 82: farm.v1.Failure
+	(*TaskList)(nil),          // 83: farm.v1.TaskList
+	(*InputRange)(nil),        // 84: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 85: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 86: farm.v1.GetActivity
+	(*Activity)(nil),          // 87: farm.v1.Activity
+	(*CountCalls)(nil),        // 88: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 89: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 90: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 91: farm.v1.GetOverview
+	(*Overview)(nil),          // 92: farm.v1.Overview
+	(*QueueActivity)(nil),     // 93: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 94: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 95: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 96: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 97: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 98: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 99: farm.v1.GetWork
+	(*TaskWork)(nil),          // 100: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 101: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 102: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 103: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 104: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 105: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 106: farm.v1.Variable
+	(*NamespaceList)(nil),     // 107: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 108: farm.v1.Namespace
+	(*History)(nil),           // 109: farm.v1.History
+	(*Version)(nil),           // 110: farm.v1.Version
+	(*ListMessages)(nil),      // 111: farm.v1.ListMessages
+	(*MessageList)(nil),       // 112: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 113: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 114: farm.v1.Declaration
+	(*Job)(nil),               // 115: farm.v1.Job
+	(*JobWorker)(nil),         // 116: farm.v1.JobWorker
+	(*Straggler)(nil),         // 117: farm.v1.Straggler
+	(*JobWait)(nil),           // 118: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 119: farm.v1.RemoveJob
+	(*JobList)(nil),           // 120: farm.v1.JobList
+	(*Status)(nil),            // 121: farm.v1.Status
+	(*Retention)(nil),         // 122: farm.v1.Retention
+	(*QueueRetention)(nil),    // 123: farm.v1.QueueRetention
+	(*Problem)(nil),           // 124: farm.v1.Problem
+	(*LimitUsage)(nil),        // 125: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 126: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 127: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 128: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 129: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 130: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 131: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 132: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 133: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 134: farm.v1.TidyReply
+	(*Mark)(nil),              // 135: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 136: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 137: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 138: farm.v1.WatchRequest
+	(*Event)(nil),             // 139: farm.v1.Event
+	(*Output)(nil),            // 140: farm.v1.Output
+	(*Progress)(nil),          // 141: farm.v1.Progress
+	(*FromWorker)(nil),        // 142: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 143: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 144: farm.v1.CheckpointReply
+	(*Use)(nil),               // 145: farm.v1.Use
+	(*Slots)(nil),             // 146: farm.v1.Slots
+	(*Hello)(nil),             // 147: farm.v1.Hello
+	(*Resources)(nil),         // 148: farm.v1.Resources
+	(*Usage)(nil),             // 149: farm.v1.Usage
+	(*LocateRequest)(nil),     // 150: farm.v1.LocateRequest
+	(*Location)(nil),          // 151: farm.v1.Location
+	(*Piece)(nil),             // 152: farm.v1.Piece
+	(*AttemptRef)(nil),        // 153: farm.v1.AttemptRef
+	(*Complete)(nil),          // 154: farm.v1.Complete
+	(*Condition)(nil),         // 155: farm.v1.Condition
+	(*Item)(nil),              // 156: farm.v1.Item
+	(*Manifest)(nil),          // 157: farm.v1.Manifest
+	(*Attachments)(nil),       // 158: farm.v1.Attachments
+	(*Executable)(nil),        // 159: farm.v1.Executable
+	(*OfferParts)(nil),        // 160: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 161: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 162: farm.v1.PutParts
+	(*PartsKept)(nil),         // 163: farm.v1.PartsKept
+	(*GetParts)(nil),          // 164: farm.v1.GetParts
+	(*PartsFound)(nil),        // 165: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 166: farm.v1.ToWorker
+	(*Instruction)(nil),       // 167: farm.v1.Instruction
+	(*Welcome)(nil),           // 168: farm.v1.Welcome
+	(*Assign)(nil),            // 169: farm.v1.Assign
+	(*StepPlace)(nil),         // 170: farm.v1.StepPlace
+	(*Dependency)(nil),        // 171: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 172: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 173: farm.v1.TimerChange
+	(*Misfit)(nil),            // 174: farm.v1.Misfit
+	(*Load)(nil),              // 175: farm.v1.Load
+	(*Shared)(nil),            // 176: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 177: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 178: farm.v1.Stamp
+	(*Access)(nil),            // 179: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 180: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 181: farm.v1.Commit
+	(*ReadVariables)(nil),     // 182: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 183: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 184: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 185: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 186: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 187: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 188: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 189: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 190: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 191: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 192: farm.v1.TrustReply
+	(*Security)(nil),          // 193: farm.v1.Security
+	(*Token)(nil),             // 194: farm.v1.Token
+	(*CreateToken)(nil),       // 195: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 196: farm.v1.ListTokens
+	(*TokenList)(nil),         // 197: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 198: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 199: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 200: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 201: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 202: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 203: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 204: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 205: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 206: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 207: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 208: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 209: farm.v1.BackupData
+	(*OpenStep)(nil),          // 210: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 211: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 212: farm.v1.GetStep
+	(*ListLoops)(nil),         // 213: farm.v1.ListLoops
+	(*Step)(nil),              // 214: farm.v1.Step
+	(*LoopList)(nil),          // 215: farm.v1.LoopList
+	nil,                       // 216: farm.v1.Work.ArgsEntry
+	nil,                       // 217: farm.v1.Work.FilesEntry
+	nil,                       // 218: farm.v1.Submit.ResourcesEntry
+	nil,                       // 219: farm.v1.JobSpec.FilesEntry
+	nil,                       // 220: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 221: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 222: farm.v1.Overview.TasksEntry
+	nil,                       // 223: farm.v1.TaskWork.FilesEntry
+	nil,                       // 224: farm.v1.Resources.CountedEntry
+	nil,                       // 225: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
-	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
-	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	39,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	40,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	43,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	44,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	84,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	90,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	95,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	98,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	100, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	85,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	87,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	42,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	41,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	104, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	110, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	45,  // 18: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	46,  // 19: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	47,  // 20: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	48,  // 21: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	49,  // 22: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	50,  // 23: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	51,  // 24: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	52,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	53,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	54,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	181, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	180, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	55,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	58,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	62,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	63,  // 33: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	65,  // 34: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	64,  // 35: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	118, // 36: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	69,  // 37: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	70,  // 38: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	66,  // 39: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	67,  // 40: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	71,  // 41: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	33,  // 42: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	34,  // 43: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 44: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 45: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 46: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 47: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 48: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 49: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	28,  // 50: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	29,  // 51: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	26,  // 52: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	30,  // 53: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	31,  // 54: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	72,  // 55: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	73,  // 56: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 57: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	194, // 58: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	195, // 59: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	197, // 60: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	199, // 61: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	198, // 62: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	200, // 63: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	203, // 64: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	204, // 65: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	205, // 66: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	206, // 67: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	125, // 68: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 69: farm.v1.Reply.error:type_name -> farm.v1.Error
-	74,  // 70: farm.v1.Reply.task:type_name -> farm.v1.Task
-	82,  // 71: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	91,  // 72: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	96,  // 73: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	99,  // 74: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	101, // 75: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	86,  // 76: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	88,  // 77: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	111, // 78: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	105, // 79: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	182, // 80: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	106, // 81: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	107, // 82: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	108, // 83: farm.v1.Reply.history:type_name -> farm.v1.History
-	56,  // 84: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	114, // 85: farm.v1.Reply.job:type_name -> farm.v1.Job
-	119, // 86: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	80,  // 87: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	69,  // 88: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	120, // 89: farm.v1.Reply.status:type_name -> farm.v1.Status
-	36,  // 90: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 91: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 92: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 93: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	27,  // 94: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	135, // 95: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 96: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	192, // 97: farm.v1.Reply.security:type_name -> farm.v1.Security
-	196, // 98: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	201, // 99: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 100: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 101: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	209, // 102: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	46,  // 103: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	210, // 104: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	83,  // 105: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 106: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 107: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 108: farm.v1.Submit.work:type_name -> farm.v1.Work
-	32,  // 109: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	211, // 110: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	157, // 111: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 112: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 113: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 114: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 115: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 116: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 117: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 118: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	25,  // 119: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	24,  // 120: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 121: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	28,  // 122: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	35,  // 123: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	35,  // 124: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	37,  // 125: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	35,  // 126: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	35,  // 127: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	38,  // 128: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	156, // 129: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	155, // 130: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	57,  // 131: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	59,  // 132: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	212, // 133: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	157, // 134: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	213, // 135: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	60,  // 136: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	61,  // 137: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	61,  // 138: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	76,  // 139: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	79,  // 140: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	79,  // 141: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	156, // 142: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	156, // 143: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	140, // 144: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	75,  // 145: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 146: farm.v1.Task.options:type_name -> farm.v1.Submit
-	156, // 147: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	214, // 148: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 149: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 150: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	78,  // 151: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	76,  // 152: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	148, // 153: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	76,  // 154: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	79,  // 155: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	79,  // 156: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	156, // 157: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 158: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	78,  // 159: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	76,  // 160: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	81,  // 161: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	76,  // 162: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	74,  // 163: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	83,  // 164: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	44,  // 165: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	74,  // 166: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	74,  // 167: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	74,  // 168: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	74,  // 169: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	89,  // 170: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	215, // 171: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	92,  // 172: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	93,  // 173: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	93,  // 174: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	93,  // 175: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	93,  // 176: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	93,  // 177: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	93,  // 178: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	93,  // 179: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	94,  // 180: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	93,  // 181: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	116, // 182: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	97,  // 183: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	148, // 184: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 185: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	216, // 186: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	157, // 187: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	102, // 188: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	103, // 189: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	156, // 190: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	107, // 191: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	112, // 192: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	113, // 193: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	155, // 194: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	109, // 195: farm.v1.History.versions:type_name -> farm.v1.Version
-	74,  // 196: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	59,  // 197: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	68,  // 198: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	117, // 199: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	116, // 200: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	115, // 201: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	114, // 202: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	126, // 203: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	135, // 204: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	37,  // 205: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	192, // 206: farm.v1.Status.security:type_name -> farm.v1.Security
-	123, // 207: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	121, // 208: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	122, // 209: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	134, // 210: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	184, // 211: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	124, // 212: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	127, // 213: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	147, // 214: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	147, // 215: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	136, // 216: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	139, // 217: farm.v1.Event.output:type_name -> farm.v1.Output
-	140, // 218: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	74,  // 219: farm.v1.Event.task:type_name -> farm.v1.Task
-	146, // 220: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	153, // 221: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	152, // 222: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	152, // 223: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	139, // 224: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	140, // 225: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	145, // 226: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	142, // 227: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	144, // 228: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	156, // 229: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 230: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	156, // 231: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	152, // 232: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	152, // 233: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	147, // 234: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	217, // 235: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 236: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	155, // 237: farm.v1.Complete.put:type_name -> farm.v1.Item
-	77,  // 238: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 239: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	172, // 240: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	173, // 241: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	178, // 242: farm.v1.Complete.access:type_name -> farm.v1.Access
-	154, // 243: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	156, // 244: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	148, // 245: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	156, // 246: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	156, // 247: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	158, // 248: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	156, // 249: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	156, // 250: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	156, // 251: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	156, // 252: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	156, // 253: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 254: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 255: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 256: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	166, // 257: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	167, // 258: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	168, // 259: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	152, // 260: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	152, // 261: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	152, // 262: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	152, // 263: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	143, // 264: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	167, // 265: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	59,  // 266: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	174, // 267: farm.v1.Assign.load:type_name -> farm.v1.Load
-	175, // 268: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	156, // 269: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	170, // 270: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	171, // 271: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	147, // 272: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	157, // 273: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	169, // 274: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	156, // 275: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	155, // 276: farm.v1.Load.items:type_name -> farm.v1.Item
-	176, // 277: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	152, // 278: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	177, // 279: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	155, // 280: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	177, // 281: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	179, // 282: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	46,  // 283: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	155, // 284: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	178, // 285: farm.v1.Commit.access:type_name -> farm.v1.Access
-	45,  // 286: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	177, // 287: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	177, // 288: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	183, // 289: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	105, // 290: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 291: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	184, // 292: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	184, // 293: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 294: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	193, // 295: farm.v1.Security.token:type_name -> farm.v1.Token
-	193, // 296: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	193, // 297: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	202, // 298: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 299: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 300: farm.v1.Farm.One:input_type -> farm.v1.Call
-	137, // 301: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	207, // 302: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	141, // 303: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	149, // 304: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	151, // 305: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	159, // 306: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	161, // 307: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	163, // 308: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	128, // 309: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	163, // 310: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	130, // 311: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	132, // 312: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	185, // 313: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	186, // 314: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	188, // 315: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	187, // 316: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	190, // 317: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 318: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 319: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	138, // 320: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	208, // 321: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	165, // 322: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	150, // 323: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	151, // 324: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	160, // 325: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	162, // 326: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	164, // 327: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	129, // 328: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	164, // 329: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	131, // 330: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	133, // 331: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	126, // 332: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	189, // 333: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	189, // 334: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	189, // 335: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	191, // 336: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	318, // [318:337] is the sub-list for method output_type
-	299, // [299:318] is the sub-list for method input_type
-	299, // [299:299] is the sub-list for extension type_name
-	299, // [299:299] is the sub-list for extension extendee
-	0,   // [0:299] is the sub-list for field type_name
+	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
+	8,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
+	13,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	40,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	41,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	44,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	45,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	85,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	91,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	96,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	99,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	101, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	86,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	88,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	43,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	42,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	105, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	111, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	210, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	211, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	212, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	213, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	46,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	47,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	48,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	49,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	50,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	51,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	52,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	53,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	54,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	55,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	182, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	181, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	56,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	59,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	63,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	64,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	66,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	65,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	119, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	70,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	71,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	67,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	68,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	72,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	34,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	35,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	15,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	21,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	22,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	23,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	24,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	29,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	30,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	27,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	31,  // 57: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	32,  // 58: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	73,  // 59: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	74,  // 60: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	16,  // 61: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	195, // 62: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	196, // 63: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	198, // 64: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	200, // 65: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	199, // 66: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	201, // 67: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	204, // 68: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	205, // 69: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	206, // 70: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	207, // 71: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	126, // 72: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	9,   // 73: farm.v1.Reply.error:type_name -> farm.v1.Error
+	75,  // 74: farm.v1.Reply.task:type_name -> farm.v1.Task
+	83,  // 75: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	92,  // 76: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	97,  // 77: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	100, // 78: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	102, // 79: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	87,  // 80: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	89,  // 81: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	112, // 82: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	214, // 83: farm.v1.Reply.step:type_name -> farm.v1.Step
+	215, // 84: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	106, // 85: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	183, // 86: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	107, // 87: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	108, // 88: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	109, // 89: farm.v1.Reply.history:type_name -> farm.v1.History
+	57,  // 90: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	115, // 91: farm.v1.Reply.job:type_name -> farm.v1.Job
+	120, // 92: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	81,  // 93: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	70,  // 94: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	121, // 95: farm.v1.Reply.status:type_name -> farm.v1.Status
+	37,  // 96: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	19,  // 97: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	20,  // 98: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	25,  // 99: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	28,  // 100: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	136, // 101: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	17,  // 102: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	193, // 103: farm.v1.Reply.security:type_name -> farm.v1.Security
+	197, // 104: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	202, // 105: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 106: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 107: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	216, // 108: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	47,  // 109: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	217, // 110: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	84,  // 111: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	11,  // 112: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 113: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	10,  // 114: farm.v1.Submit.work:type_name -> farm.v1.Work
+	33,  // 115: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	218, // 116: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	158, // 117: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	18,  // 118: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	9,   // 119: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	13,  // 120: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	19,  // 121: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	19,  // 122: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	13,  // 123: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	25,  // 124: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	26,  // 125: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	25,  // 126: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	25,  // 127: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	29,  // 128: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	36,  // 129: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	36,  // 130: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	38,  // 131: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	36,  // 132: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	36,  // 133: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	39,  // 134: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	157, // 135: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	156, // 136: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	58,  // 137: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	60,  // 138: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	219, // 139: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	158, // 140: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	220, // 141: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	61,  // 142: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	62,  // 143: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	62,  // 144: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	77,  // 145: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	80,  // 146: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	80,  // 147: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	157, // 148: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	157, // 149: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	141, // 150: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	76,  // 151: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 152: farm.v1.Task.options:type_name -> farm.v1.Submit
+	157, // 153: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	221, // 154: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 155: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 156: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	79,  // 157: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	77,  // 158: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	149, // 159: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	77,  // 160: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	80,  // 161: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	80,  // 162: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	157, // 163: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 164: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	79,  // 165: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	77,  // 166: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	82,  // 167: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	77,  // 168: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	75,  // 169: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	84,  // 170: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	45,  // 171: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	75,  // 172: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	75,  // 173: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	75,  // 174: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	75,  // 175: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	90,  // 176: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	222, // 177: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	93,  // 178: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	94,  // 179: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	94,  // 180: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	94,  // 181: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	94,  // 182: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	94,  // 183: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	94,  // 184: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	94,  // 185: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	95,  // 186: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	94,  // 187: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	117, // 188: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	98,  // 189: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	149, // 190: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 191: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	223, // 192: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	158, // 193: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	103, // 194: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	104, // 195: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	157, // 196: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	108, // 197: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	113, // 198: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	114, // 199: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	156, // 200: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	110, // 201: farm.v1.History.versions:type_name -> farm.v1.Version
+	75,  // 202: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	60,  // 203: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	69,  // 204: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	118, // 205: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	117, // 206: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	116, // 207: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	115, // 208: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	127, // 209: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	136, // 210: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	38,  // 211: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	193, // 212: farm.v1.Status.security:type_name -> farm.v1.Security
+	124, // 213: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	122, // 214: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	123, // 215: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	135, // 216: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	185, // 217: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	125, // 218: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	128, // 219: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	148, // 220: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	148, // 221: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	137, // 222: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	140, // 223: farm.v1.Event.output:type_name -> farm.v1.Output
+	141, // 224: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	75,  // 225: farm.v1.Event.task:type_name -> farm.v1.Task
+	147, // 226: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	154, // 227: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	153, // 228: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	153, // 229: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	140, // 230: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	141, // 231: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	146, // 232: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	143, // 233: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	145, // 234: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	157, // 235: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 236: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	157, // 237: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	153, // 238: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	153, // 239: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	148, // 240: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	224, // 241: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 242: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	156, // 243: farm.v1.Complete.put:type_name -> farm.v1.Item
+	78,  // 244: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 245: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	173, // 246: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	174, // 247: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	179, // 248: farm.v1.Complete.access:type_name -> farm.v1.Access
+	155, // 249: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	157, // 250: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	149, // 251: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	157, // 252: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	157, // 253: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	159, // 254: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	157, // 255: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	157, // 256: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	157, // 257: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	157, // 258: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	157, // 259: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 260: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 261: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 262: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	167, // 263: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	168, // 264: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	169, // 265: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	153, // 266: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	153, // 267: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	153, // 268: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	153, // 269: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	144, // 270: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	168, // 271: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	60,  // 272: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	175, // 273: farm.v1.Assign.load:type_name -> farm.v1.Load
+	176, // 274: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	157, // 275: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	171, // 276: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	172, // 277: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	148, // 278: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	158, // 279: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	170, // 280: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	157, // 281: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	156, // 282: farm.v1.Load.items:type_name -> farm.v1.Item
+	177, // 283: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	153, // 284: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	178, // 285: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	156, // 286: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	178, // 287: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	180, // 288: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	47,  // 289: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	156, // 290: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	179, // 291: farm.v1.Commit.access:type_name -> farm.v1.Access
+	46,  // 292: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	178, // 293: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	178, // 294: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	184, // 295: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	106, // 296: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 297: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	185, // 298: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	185, // 299: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 300: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	194, // 301: farm.v1.Security.token:type_name -> farm.v1.Token
+	194, // 302: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	194, // 303: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	203, // 304: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 305: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 306: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	225, // 307: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	75,  // 308: farm.v1.Step.failed:type_name -> farm.v1.Task
+	214, // 309: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 310: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 311: farm.v1.Farm.One:input_type -> farm.v1.Call
+	138, // 312: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	208, // 313: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	142, // 314: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	150, // 315: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	152, // 316: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	160, // 317: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	162, // 318: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	164, // 319: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	129, // 320: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	164, // 321: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	131, // 322: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	133, // 323: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	186, // 324: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	187, // 325: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	189, // 326: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	188, // 327: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	191, // 328: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 329: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 330: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	139, // 331: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	209, // 332: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	166, // 333: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	151, // 334: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	152, // 335: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	161, // 336: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	163, // 337: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	165, // 338: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	130, // 339: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	165, // 340: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	132, // 341: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	134, // 342: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	127, // 343: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	190, // 344: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	190, // 345: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	190, // 346: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	192, // 347: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	329, // [329:348] is the sub-list for method output_type
+	310, // [310:329] is the sub-list for method input_type
+	310, // [310:310] is the sub-list for extension type_name
+	310, // [310:310] is the sub-list for extension extendee
+	0,   // [0:310] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -20897,6 +21654,10 @@ func file_farm_proto_init() {
 		(*Call_Hear)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
+		(*Call_OpenStep)(nil),
+		(*Call_ChangeStep)(nil),
+		(*Call_GetStep)(nil),
+		(*Call_ListLoops)(nil),
 		(*Call_Get)(nil),
 		(*Call_Set)(nil),
 		(*Call_Delete)(nil),
@@ -20959,6 +21720,8 @@ func file_farm_proto_init() {
 		(*Reply_Activity)(nil),
 		(*Reply_CallCounts)(nil),
 		(*Reply_Messages)(nil),
+		(*Reply_Step)(nil),
+		(*Reply_Loops)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
 		(*Reply_Namespaces)(nil),
@@ -21010,8 +21773,8 @@ func file_farm_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   214,
+			NumEnums:      5,
+			NumMessages:   221,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -102,7 +102,8 @@ var permitted = map[string]string{
 	"call run admin":                       "submit detach",
 	"read run work admin": `ServerReflection/ServerReflectionInfo list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_activity count_calls list_changes list_map_tasks list_deployments list_messages`,
+		read_variables search_tasks get_overview list_attempts get_activity count_calls list_changes list_map_tasks list_deployments list_messages
+		get_step list_loops`,
 	// The role work applies to no pattern of namespaces here.
 	"read run admin":      "get_deployment",
 	"read call run admin": "list_methods",

@@ -210,6 +210,9 @@ func (s *State) tokensWithWork() map[string]bool {
 	for _, j := range s.OpenJobs() {
 		busy[j.By] = true
 	}
+	for _, x := range s.steps.loops {
+		busy[x.by] = true
+	}
 	for _, d := range s.Deployments() {
 		busy[d.By] = true
 	}

@@ -110,6 +110,10 @@ func (s *State) optionsStarted(c Command) *TaskOptions {
 		return &TaskOptions{Work: string(kinds.Program)}
 	case *Submit:
 		return c.Options
+	case *OpenStep:
+		if c.Task != nil && c.Task.Options.hasProgram() { // each cell is checked too
+			return c.Task.Options
+		}
 	case *OpenJob:
 		return c.options()
 	case *PutSchedule:

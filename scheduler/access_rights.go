@@ -135,7 +135,7 @@ func rightFor(c Command) Right {
 	switch c.(type) {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *PurgeTask, *OpenJob, *SealJob, *CancelJob, *RemoveJob, *LimitJob, *AttendJob, *LimitFailures, *RaiseRetries, *SpeculateJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
-	case *Hear, *KeepReceipt, *Deploy, *RemoveDeployment:
+	case *OpenStep, *ChangeStep, *Hear, *KeepReceipt, *Deploy, *RemoveDeployment:
 		return MayRun
 	case *Detach:
 		return MayRun | MayCall
@@ -168,6 +168,10 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return t.CoversTask(s.Task(c.ID))
 	case *RemoveTask:
 		return t.CoversTask(s.Task(c.ID))
+	case *OpenStep:
+		return s.coversOpenStep(t, c)
+	case *ChangeStep:
+		return s.coversStep(t, c.ID)
 	case *OpenJob:
 		return firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
 	case *SealJob:

@@ -11,7 +11,7 @@ import (
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{"h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces, schedules and deployments that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
@@ -40,6 +40,9 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 			return users, next
 		}
 	}
+	for _, x := range s.steps.loops {
+		add("loop "+x.id, x.heldValues())
+	}
 	for _, x := range s.Schedules() {
 		add("schedule "+x.Name, x.Task.Options.attached().Manifests())
 	}
@@ -56,7 +59,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 	case "i/":
 		it, _ := readItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
-	case "u/":
+	case "u/", savedPrefix:
 		for _, it := range mustUndo(b).previous {
 			values = append(values, it.Manifest)
 		}

@@ -69,6 +69,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return err
 	})
+	each(closedStepPrefix, func(_ string, b []byte) error {
+		_, err := s.steps.decode(b)
+		return err
+	})
 	s.retention.check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {
@@ -135,6 +139,9 @@ func (s *State) liveHolds() holds {
 	}
 	for _, j := range s.OpenJobs() {
 		h.addJob(j)
+	}
+	for _, x := range s.steps.all() {
+		h.add(x.heldValues()...)
 	}
 	for _, x := range s.Schedules() {
 		h.add(x.Task.Options.attached().Manifests()...)

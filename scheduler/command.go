@@ -108,7 +108,9 @@ const (
 	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
 	cmdExtended         = 192 // tagged fields, then the command to which they belong; see command_extension.go
 	cmdHear             = 193
-	cmdNewest           = cmdHear
+	cmdOpenStep         = 200
+	cmdChangeStep       = 201
+	cmdNewest           = cmdChangeStep
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -131,6 +133,8 @@ type Submit struct {
 	Awaited bool
 	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs feature level 9.
 	Unreported bool
+	// Step is the ID of the plain step whose cell the task is. It needs feature level 9, unless it is empty.
+	Step string
 
 	tie       *tie // not encoded, see tiedSubmits
 	scheduled bool // not encoded: a schedule submits the task
@@ -224,6 +228,8 @@ type Complete struct {
 	// need feature level 8, see task_ties.go.
 	Timers  []TimerChange
 	Replies []string
+	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
+	VotesToStop bool
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -385,6 +391,7 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
 	if c.Condition != (Condition{}) {
 		b = c.Condition.append(append(b, cmdConditioned))
 	}
@@ -687,6 +694,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeConditioned(r)
 	case cmdAs:
 		return readAs(r)
+	case cmdOpenStep:
+		return readOpenStep(r)
 	case cmdRaiseLevel:
 		return readRaiseLevel(r)
 	default:
@@ -709,6 +718,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &Hear{ID: r.String(), Order: r.Uint()}
 	case cmdDetach:
 		return &Detach{ID: r.String()}
+	case cmdChangeStep:
+		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:
 		return &Cancel{ID: r.String()}
 	case cmdReplace:

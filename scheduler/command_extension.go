@@ -12,9 +12,11 @@ import "farm/internal/wire"
 
 // Tags of the extension. All commands share one range, and write their tags in ascending order.
 const (
-	extAwaited    = 1 // Submit.Awaited
-	extUnreported = 2 // Submit.Unreported
-	extNewest     = extUnreported
+	extAwaited    = 1  // Submit.Awaited
+	extUnreported = 2  // Submit.Unreported
+	extStep       = 10 // Submit.Step
+	extVote       = 11 // Complete.VotesToStop
+	extNewest     = extVote
 )
 
 // extensible is a command that can have an extension.
@@ -95,18 +97,37 @@ func (c *Submit) appendExtension(b []byte) []byte {
 	} else if c.Unreported {
 		w.put(extUnreported, nil)
 	}
+	if c.Step != "" {
+		w.put(extStep, wire.AppendString(nil, c.Step))
+	}
 	return w.out
 }
 
-func (c *Submit) setExtension(tag uint64, _ *wire.Reader) bool {
+func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 	switch tag {
 	case extAwaited:
 		c.Awaited = true
 	case extUnreported:
 		c.Unreported = true
 		return !c.Awaited
+	case extStep:
+		c.Step = value.String()
+		return c.Step != ""
 	default:
 		return false
 	}
 	return true
+}
+
+func (c *Complete) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.VotesToStop {
+		w.put(extVote, nil)
+	}
+	return w.out
+}
+
+func (c *Complete) setExtension(tag uint64, _ *wire.Reader) bool {
+	c.VotesToStop = tag == extVote
+	return c.VotesToStop
 }

@@ -80,6 +80,8 @@ func (s *State) adds(c Command) bool {
 			return false
 		}
 		return s.Task(c.ID) == nil && s.namespaces.grows(c)
+	case *OpenStep:
+		return s.steps.find(c.ID) == nil
 	case *OpenJob:
 		return s.Job(c.ID) == nil
 	case *Upload:

@@ -326,6 +326,8 @@ const (
 	reportedRequests = 9
 	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
 	sparedTimers = 9
+	// recordedSteps is the level from which steps have records, and the farm can repeat them. See steps.go.
+	recordedSteps = 9
 )
 
 // RaiseLevel raises the feature level.

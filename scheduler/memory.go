@@ -107,7 +107,7 @@ func (s *State) Memory() LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * keyMemory
-	return s.memory.tasks + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys) + s.retention.kept.wantedMemory
+	return s.memory.tasks + s.steps.memory + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys) + s.retention.kept.wantedMemory
 }
 
 func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs)*jobMemory) }
@@ -189,6 +189,9 @@ func (s *State) needsMemory(c Command) bool {
 	case *Upload: // chunks are on disk
 		return false
 	case *Submit:
+		if s.steps.needsCell(c.Step) {
+			return false
+		}
 		if c.Kind != Run && !s.changeNeedsMemory(c) {
 			return false
 		}

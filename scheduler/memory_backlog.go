@@ -48,6 +48,8 @@ func (s *State) addsToBacklog(c Command) bool {
 		return s.rejoinsBacklog(c.ID)
 	case *Replace:
 		return s.rejoinsBacklog(c.Task)
+	case *OpenStep:
+		return s.steps.memory >= s.share()
 	case *OpenJob:
 		return s.memoryOfJobs() >= s.share()
 	}

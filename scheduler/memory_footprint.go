@@ -56,6 +56,9 @@ func (o *TaskOptions) footprint() int {
 	if x := o.tie; x != nil {
 		n += partMemory + textMemory(x.timer, x.request, x.reply, x.sender)
 	}
+	if o.step != nil {
+		n += partMemory + textMemory(o.step.id)
+	}
 	if o.Fingerprint != nil {
 		n += partMemory
 	}

@@ -67,6 +67,7 @@ type NamespaceRecord struct {
 	countedTasks int32      // length of the line in namespaceStore.usage
 	dirty        bool
 	gone         bool
+	hasTrail     bool // see steps_trail.go
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -325,6 +326,7 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 		d.noteDrop(n, now, level)
 		sorted.Delete(&d.existing, n.Name)
 	}
+	d.removeTrail(n)
 	keys := d.variableUseKeys(n.Name, level)
 	var held []Item
 	d.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {

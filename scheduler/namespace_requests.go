@@ -68,7 +68,14 @@ func (s *State) remarkOnUndoneReplies(t *TaskRecord) {
 		return
 	}
 	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
-	for v := s.namespaces.get(t.Namespace).Version; v > restored; v-- {
+	n := s.namespaces.get(t.Namespace)
+	if t.undoneStep(s.Level) != "" {
+		restored = s.namespaces.trailOf(n).newest().base
+	}
+	if n.Version-restored > HistoryVersions {
+		restored, inDoubt = n.Version-HistoryVersions, true
+	}
+	for v := n.Version; v > restored; v-- {
 		switch maker := s.Task(s.namespaces.undoOf(t.Namespace, v).task); {
 		case maker == nil || !s.reaches(t, maker):
 			inDoubt = true

@@ -24,6 +24,7 @@ const (
 	waking                  // blocked tasks, see transaction_rerun.go
 	turning                 // tasks that leave a line without a worker, so that the next one has its turn
 	avoiding                // retries that wait for a better worker, see task_fault.go
+	stepping                // cells and messages of steps, see steps.go
 	chores
 )
 
@@ -59,7 +60,7 @@ func (s *State) mustHold(t *TaskRecord) bool {
 		return false
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
-	return isDoomed || s.rest.wakesIn(t)
+	return isDoomed || s.steps.isEnding(t) || s.rest.wakesIn(t)
 }
 
 // endEarlyCancellations ends the cancelled tasks that wait again since a level below revokedCancellations. mustHold would keep

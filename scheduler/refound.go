@@ -164,7 +164,8 @@ func (s *State) keepRightsOfNodes() {
 		hasSchedule := slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id })
 		hasDeployment := slices.ContainsFunc(s.Deployments(), func(d *Deployment) bool { return d.By == id })
 		hasTask := len(s.live.where(func(t *TaskRecord) bool { return t.By == id })) > 0
-		if hasSchedule || hasDeployment || hasTask {
+		hasLoop := slices.ContainsFunc(s.steps.loops, func(x *stepRecord) bool { return x.by == id })
+		if hasLoop || hasSchedule || hasDeployment || hasTask {
 			s.access.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}

@@ -79,7 +79,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
 	hasTie := t.Source().Tied() || t.Source() == source.Request
-	if t.hasValues() || t.hasFurtherRecords() || t.isFailedMessage() || hasTie {
+	if t.hasValues() || t.hasFurtherRecords() || t.failureKeys() != nil || hasTie {
 		kind = listedLarge
 	}
 	if t.parked() {

@@ -116,6 +116,7 @@ type State struct {
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
+	steps       stepStore
 	workers     workerList
 	health      workerHealth
 	queues      queueList
@@ -202,6 +203,9 @@ func Load(rec Records) (*State, error) {
 	each(streaksPrefix, func(b []byte) error { return s.health.loadStreaks(b, &s.workers) })
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
+	each(trailPrefix, s.namespaces.loadTrail)
+	each(openStepPrefix, s.steps.load)
+	each(stepTotalsKey, s.steps.loadTotals)
 	each("j/", s.loadJob)
 	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
@@ -274,6 +278,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
+		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}},
 		otherTimers:  otherTimers{},
 		messages:     messageList{},
 		dependencies: newDependencies(),
@@ -316,6 +321,11 @@ func (s *State) loadTotals() (err error) {
 }
 
 func (s *State) loadTask(t *TaskRecord) error {
+	if x := s.steps.of(t); x != nil {
+		x.count(t, 1)
+	} else if t.link() != nil {
+		return fmt.Errorf("belongs to unknown step %q", t.link().id)
+	}
 	t.stored = true
 	s.tasks[t.ID] = t
 	s.live.add(t)
@@ -351,6 +361,8 @@ func (s *State) loadTask(t *TaskRecord) error {
 		if t.NotBefore > s.due() {
 			s.delayed.add(t)
 		}
+	case t.isWithheld():
+		s.withhold(s.steps.of(t), t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):
@@ -459,6 +471,7 @@ func (s *State) Settle() {
 	}
 	s.namespaces.settle()
 	s.workers.settle()
+	s.steps.settle()
 	for _, j := range s.dirtyJobs {
 		j.dirty = false
 		if j.Finished == 0 {
@@ -475,7 +488,8 @@ func (s *State) Settle() {
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) + len(s.retention.shelves.dirty) + s.placement.Unsettled()
+	return len(s.dirtyTasks) + len(s.steps.dirty) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) +
+		len(s.retention.shelves.dirty) + s.placement.Unsettled()
 }
 
 // touch marks a live task that the current command changes.

@@ -104,6 +104,7 @@ func (s *State) Advance(now int64) {
 	s.blobs.files.expireSpares(s.Clock, s.full != "")
 	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
+	s.wakeSteps()
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
@@ -147,6 +148,7 @@ func (s *State) NextDeadline() (at int64) {
 	if spares := s.blobs.files.spares; len(spares) > 0 {
 		next(spares[0].until)
 	}
+	s.steps.eachDeadline(next)
 	if len(s.folding) > 0 || len(s.removals) > 0 || s.rest.remains() {
 		next(s.Clock)
 	}
@@ -202,6 +204,10 @@ func (s *State) Step(c Command) Result {
 		r = s.workers.drain(c)
 	case *WorkerSlots:
 		r = s.workers.setSlots(c)
+	case *OpenStep:
+		r = s.openStep(c)
+	case *ChangeStep:
+		r = s.changeStep(c)
 	case *OpenJob:
 		r = s.openJob(c)
 	case *SealJob:

@@ -138,6 +138,8 @@ func (s *State) followUp() bool {
 	case len(s.dependencies.ended) > 0:
 		t := takeFirst(&s.dependencies.ended)
 		s.updateDependents(note{name: t.ID, upTo: s.Order, state: endState(t)})
+	case len(s.steps.pending) > 0:
+		s.advanceStep(takeFirst(&s.steps.pending))
 	case len(s.workerless) > 0:
 		if n := takeFirst(&s.workerless); n.running == 0 && len(n.tasks) > 0 && n.tasks[0].Kind != Run && n.tasks[0].Kind != Commit {
 			s.carryOut(n, n.tasks[0])

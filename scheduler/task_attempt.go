@@ -74,7 +74,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		s.guardFold(t, c)
 	}
 	if n != nil && c.Status == Success && !rerun {
-		s.change(n, t.ID, &c.Delta)
+		s.change(n, t, &c.Delta)
 	}
 	s.emit(s.acceptance(t))
 	switch {
@@ -134,6 +134,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		if c.Access != nil {
 			s.applyWrites(t, c.Access)
 		}
+		s.countVote(t, c)
 		s.noteDuplicates(t, c.Submits, children)
 		s.notePassedKey(t, children)
 		s.noteEndedSubtasks(t, c.Submits, children)

@@ -19,10 +19,11 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		r = s.commit(t)
 	default:
 		var c Delta
-		c, r = s.namespaces.plan(n, t, s.Level)
+		c, r = s.planChange(n, t)
 		if r.Code == OK {
 			s.remarkOnRequests(t)
-			s.change(n, t.ID, &c)
+			s.change(n, t, &c)
+			s.finishUndo(n, t)
 			s.remarkOnContent(t)
 		}
 	}
@@ -36,11 +37,12 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 }
 
 // change applies the delta of a task to a namespace. An empty delta makes no new version.
-func (s *State) change(n *NamespaceRecord, task string, c *Delta) {
+func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	if c.Empty() {
 		return
 	}
-	s.namespaces.apply(n, task, c, s.Clock)
+	s.followChange(n, t, c)
+	s.namespaces.apply(n, t.ID, c, s.Clock)
 	s.blocked.noteChange(n.Name)
 }
 

@@ -276,6 +276,9 @@ func (s *State) stopWaiting(t *TaskRecord) {
 	t.awaiting = false
 	s.countAwaiting(t, -1)
 	s.dependencies.stop(t)
+	if t.isWithheld() {
+		s.steps.of(t).leaveGate(t)
+	}
 }
 
 // countAwaiting adds by to the numbers of tasks that wait for others, in the queue and in the

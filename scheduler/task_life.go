@@ -38,6 +38,7 @@ import "fmt"
 //
 //	it waits for             place                               the wait ends in
 //	other tasks              State.dependencies                  updateDependents
+//	its step                 stepRecord.held                     admit
 //	its start time, backoff  State.delayed                       startDelayed
 //	its turn                 the lines of its namespaces         enqueueNamespace, enqueueIfFirst
 //	a worker and the limits  the placement, as a candidate       assignCandidates
@@ -136,6 +137,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	}
 	s.noteLateStart(t)
 	s.noteCaller(t)
+	s.linkToStep(t, c, parent)
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
@@ -177,6 +179,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.dependencies.add(t, 1)
 	s.otherTimers.add(t)
 	s.beginCall(t)
+	s.enterStep(t)
 	s.joinPlacement(t)
 	s.touch(t)
 	if t.Home() != "" {
@@ -191,8 +194,11 @@ func (s *State) makeLive(t *TaskRecord) {
 	}
 }
 
-// enqueueWhenDue queues a task at once, or when its time comes.
+// enqueueWhenDue queues a task at once, or when its time comes and its step admits it.
 func (s *State) enqueueWhenDue(t *TaskRecord) {
+	if s.withholds(t) {
+		return
+	}
 	if t.NotBefore > s.due() {
 		s.delay(t)
 		return
@@ -321,6 +327,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	t.recallCauses() // the clients that wait for the task read it without the lock
 	s.noteReplied(t)
 	s.ties().noteEnded(t)
+	s.leaveStep(t)
 	s.memory.count(t)
 	switch st {
 	case Succeeded:
@@ -338,9 +345,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.stored {
 		s.rec.Delete("q/" + t.ID)
 	}
-	rec := s.encoder.record(t)
-	s.rec.Put("t/"+t.ID, rec)
-	s.retention.retainTask(t, t.retainedBytes(len(rec)), s.moment())
+	s.storeFinished(t)
 	s.emit(Effect{Kind: TaskEnded, Task: t})
 	s.dependencies.end(t)
 	if t.Job != "" {

@@ -77,6 +77,7 @@ const (
 	optOrigin      = 198
 	optExpired     = 199
 	optTie         = 200
+	optStep        = 205
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240

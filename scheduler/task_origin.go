@@ -58,13 +58,17 @@ func (t *TaskRecord) isFailedMessage() bool {
 func failuresFrom(origin string) string  { return "go/" + origin + " " }
 func failuresIn(namespace string) string { return "gn/" + namespace + " " }
 
-// failureKeys returns the keys of the records that list a finished task as a failed message. The newest message sorts first.
-func (t *TaskRecord) failureKeys() []string {
+// failureKeys returns the keys of the records that list a finished task as a failure of its step,
+// and as a failed message. The newest message sorts first.
+func (t *TaskRecord) failureKeys() (keys []string) {
+	if t.hasFailedInStep() {
+		keys = append(keys, stepFailureKey(t.link().serial, t.link().sent))
+	}
 	if !t.isFailedMessage() {
-		return nil
+		return keys
 	}
 	order := string(binary.BigEndian.AppendUint64(nil, ^t.Order))
-	return []string{failuresFrom(t.Origin()) + order, failuresIn(t.Namespace) + order}
+	return append(keys, failuresFrom(t.Origin())+order, failuresIn(t.Namespace)+order)
 }
 
 // noteExpiredMessage marks the origin of a failed message that expires. A client would otherwise take the step for a success.

@@ -39,6 +39,7 @@ func (s *State) noteReplied(t *TaskRecord) {
 		reply.Options.origin = t.Origin()
 		s.live.countMessage(reply, 1)
 		s.touch(reply)
+		s.linkReply(reply, t)
 	}
 }
 

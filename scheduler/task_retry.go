@@ -74,6 +74,13 @@ func (s *State) retry(c *Retry) Result {
 		return r
 	}
 	s.retention.removeRetained(t)
+	s.revive(t, c.Request)
+	return Result{Code: OK, Order: t.Order}
+}
+
+// revive makes a finished task live again, after retryAllowed and removeRetained.
+func (s *State) revive(t *TaskRecord, request string) {
+	s.rejoinStep(t)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
 	t.leaveRecord()
@@ -93,10 +100,9 @@ func (s *State) retry(c *Retry) Result {
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
-	t.noteRequest(c.Request)
+	t.noteRequest(request)
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
-	return Result{Code: OK, Order: t.Order}
 }
 
 // startOfRetry returns the NotBefore of a finished task that becomes live again. After the first
@@ -134,6 +140,9 @@ func (t *TaskRecord) options() *TaskOptions {
 // retryAllowed checks whether a finished task can become live again. It updates the stored
 // states of the task's dependencies.
 func (s *State) retryAllowed(t *TaskRecord) Result {
+	if r := s.stepAllowsRetry(t); r.Code != OK {
+		return r
+	}
 	if r := firstRefusal(s.tieAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != OK {
 		return r
 	}
@@ -238,11 +247,12 @@ func (s *State) discard(c *RemoveTask) Result {
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
+	case t.stallsLoop():
+		return refuse(Conflict, `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`, t.link().id, t.ID)
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
-	s.retention.removeRetained(t)
-	s.retention.releaseFinished(t, s.moment())
+	s.forgetFinished(t)
 	if t.Source() == source.Request { // its reply has waited for a repair
 		s.dependencies.end(t)
 	}
@@ -265,8 +275,7 @@ func (s *State) purge(c *PurgeTask) Result {
 	case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):
 		return stillNeeded(t)
 	}
-	s.retention.removeRetained(t)
-	s.retention.releaseFinished(t, s.moment())
+	s.forgetFinished(t)
 	return Result{Code: OK, Order: t.Order}
 }
 

@@ -26,6 +26,7 @@ type runState struct {
 	resumable      *resumable      // see worker_return.go
 	race           *race           // see task_second.go
 	tie            *tie            // see task_ties.go
+	step           *stepLink       // see steps_tasks.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined       *confinement    // see access_confinement.go
 	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
@@ -47,6 +48,9 @@ func (o *runState) writeOfMessage(w *optionWriter) {
 	}
 	if o.tie != nil {
 		w.put(optTie, o.tie.append(w.room[:0]))
+	}
+	if o.step != nil {
+		w.put(optStep, o.step.append(w.room[:0]))
 	}
 }
 
@@ -96,6 +100,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.origin = r.String()
 	case optExpired:
 		o.expiredMessage = true
+	case optStep:
+		o.step = readStepLink(r)
 	case optTie:
 		o.tie = readTie(r)
 	case optRanVersion:
@@ -113,7 +119,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 // none reports whether the record needs no field. Those that it omits occur only beside an option.
 func (o *runState) none() bool {
 	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
-	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage
+	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil
 	ofFiles := o.released || o.files != nil
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil

@@ -8,6 +8,9 @@ func (s *State) submit(c *Submit, by string) Result {
 		return s.continueReservation(s.tasks[c.ID], c.Body)
 	}
 	if t := s.Task(c.ID); t != nil {
+		if c.Step != "" && t.isOfOtherStep(c.Step) {
+			return takenByStep(t)
+		}
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
@@ -20,7 +23,7 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
-	if r := s.ownCodeAllowed(c); r.Code != OK {
+	if r := firstRefusal(s.cellAllowed(c), s.ownCodeAllowed(c)); r.Code != OK {
 		return r
 	}
 	c = s.withProgram(c, nil)

@@ -208,6 +208,9 @@ func (r *retentionStore) keptForObject(t *TaskRecord, at moment) bool {
 	if at.level < wantedFailures {
 		return false
 	}
+	if t.stallsLoop() { // the same holds for a loop
+		return true
+	}
 	if r.keptForReply(t) {
 		t = r.task(t.tie().reply)
 	}

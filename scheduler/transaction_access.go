@@ -184,7 +184,7 @@ func (s *State) applyWrites(t *TaskRecord, a *Access) {
 			s.remarkOnRemoval(t, w.Namespace)
 		}
 		if !w.Delta.Empty() {
-			s.change(s.namespaces.open(w.Namespace, s.Clock), t.ID, &w.Delta)
+			s.change(s.namespaces.open(w.Namespace, s.Clock), t, &w.Delta)
 		}
 	}
 	t.addImports(a)

@@ -87,6 +87,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	if by == "" {
 		s.blocked.setCondition(t, condition, s.Level)
 		s.blocked.add(t)
+		s.stepEvent(t)
 		s.limitWait(t, c.Until)
 		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return

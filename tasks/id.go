@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
+
+	"farm/internal/work/group"
 )
 
 // idAlphabet is the alphabet of Crockford's base 32, in lower case. Its characters are in ASCII
 // order, so IDs sort by time as text.
-const idAlphabet = "0123456789abcdefghjkmnpqrstvwxyz"
+const idAlphabet = group.IDAlphabet
 
 // idState is the newest ID of this process as a 128-bit number: 48 bits of Unix milliseconds and 80
 // random bits.

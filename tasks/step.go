@@ -21,6 +21,7 @@ type StepOptions struct {
 	Cancel bool
 	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
 	// and a task that has failed or was cancelled there runs again. With WithMessages, all failed messages run again too.
+	// From feature level 9 they get the program, timeout, retries and resources of the task.
 	Resume *View
 	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
 	Prepare func(*Task) error
@@ -29,6 +30,13 @@ type StepOptions struct {
 	// Progress receives the numbers of ended tasks and of all tasks, and after the last task those of the unfinished and the failed
 	// messages. The calls come one at a time, and must not block.
 	Progress func(ended, total, messages, failed int)
+	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends. A round includes its messages.
+	// The same call finds the loop again, and continues it after a stop. After a failure it needs Resume, with any view, and
+	// can then bring other code and options. Cancel stops the loop after its round. Result receives the tasks of the last
+	// round, or the failed ones. A loop has no Prepare, and needs feature level 9.
+	Rounds int
+	// Watch replaces Progress in a loop.
+	Watch func(*Loop)
 }
 
 // StepReport tells where a step has taken effect. The lists are in the order of the view.
@@ -38,6 +46,10 @@ type StepReport struct {
 	Unchanged []string // the task has failed, was cancelled, or was not submitted
 	Unknown   []string // the task may still run, or the client has not learnt its outcome
 	Messages  Messages // only with WithMessages
+	Loop      *Loop    // only with Rounds; the lists of namespaces are then empty
+	// Notices has lines for the user: an earlier call has run the step, or its result may not be the expected one.
+	// View.Run logs them with log/slog.
+	Notices []string
 }
 
 // Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps no results. Step submits all
@@ -50,19 +62,18 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err := v.checkStep(ctx, &t, &o); err != nil {
 		return nil, err
 	}
+	if o.Rounds != 0 {
+		return v.loop(ctx, t, o)
+	}
 	s, err := newStep(v, t, o)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.recall(ctx, v); err != nil {
+	if err := s.open(ctx, v); err != nil {
 		return nil, err
 	}
-	if v.messages && o.Resume != nil {
-		if err := s.retryMessages(ctx); err != nil {
-			return nil, err
-		}
-	}
 	s.run(ctx)
+	s.seal(ctx)
 	report, err := s.report()
 	if !v.messages {
 		return report, err
@@ -92,7 +103,7 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 		return errEmptyView
 	case o.Resume != nil && t.ID == "":
 		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
-	case !v.messages:
+	case !v.messages, o.Rounds != 0:
 		return nil
 	case o.Detach:
 		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)
@@ -123,9 +134,14 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 // Its program and its files travel only once. See also [View.Step].
 func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
 	var infos []*Info
-	_, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})
+	report, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})
 	if _, ok := errors.AsType[*ViewError](err); ok && infos == nil { // a namespace has kept the step from beginning
 		infos = make([]*Info, len(v.names))
+	}
+	if report != nil {
+		for _, notice := range report.Notices {
+			warnOnce(notice)
+		}
 	}
 	return infos, err
 }

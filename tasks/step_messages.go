@@ -27,6 +27,10 @@ type Messages struct {
 	// Failed has up to 100 failed or cancelled messages, each with its receiver and a *TaskError. The receiver is "?" if there
 	// is none, or if the farm does not tell it.
 	Failed []*NamespaceError
+	// Cells is the number of namespaces in which the task of a step runs or waits for its turn. Loops has the IDs of the loops
+	// that are in the middle of a round there. Only View.Messages sets them, from feature level 9.
+	Cells int
+	Loops []string
 }
 
 // maxFailedMessages is the greatest length of Messages.Failed.
@@ -58,11 +62,20 @@ func (c *Client) listMessages(ctx context.Context, names []string, stale bool, r
 		all.Due += int(r.GetMessages().GetDue())
 		failed := r.GetMessages().GetFailed()
 		for _, t := range failed[:min(len(failed), maxFailedMessages-len(all.Failed))] {
-			reason := fmt.Errorf("message %s: %w", cmp.Or(t.Id, "?"), newInfo(t).Err())
-			all.Failed = append(all.Failed, &NamespaceError{cmp.Or(t.Namespace, "?"), reason})
+			all.Failed = append(all.Failed, failureOf("message", t))
 		}
+		all.Cells += int(r.GetMessages().GetCells())
+		all.Loops = append(all.Loops, r.GetMessages().GetLoops()...)
 	}
+	slices.Sort(all.Loops)
+	all.Loops = slices.Compact(all.Loops)
 	return all, nil
+}
+
+// failureOf returns the error of a failed task of a step. The noun begins its text.
+func failureOf(noun string, t *api.Task) *NamespaceError {
+	reason := fmt.Errorf("%s %s: %w", noun, cmp.Or(t.Id, "?"), newInfo(t).Err())
+	return &NamespaceError{cmp.Or(t.Namespace, "?"), reason}
 }
 
 // senders returns the IDs of the step's tasks that have succeeded. Only those have sent messages.
@@ -90,31 +103,4 @@ func (s *step) awaitMessages(ctx context.Context) (last Messages, err error) {
 		last = now
 		s.progress(0, now)
 	}
-}
-
-// retryMessages lets the failed messages of a resumed step run again, each once.
-func (s *step) retryMessages(ctx context.Context) error {
-	var ids []string
-	for _, m := range s.all {
-		ids = append(ids, m.id)
-	}
-	retried := map[string]bool{"": true} // a message without an ID cannot run again
-	for known := 0; known < len(retried); {
-		known = len(retried)
-		messages, err := s.c.messagesFrom(ctx, ids)
-		if err != nil {
-			return err
-		}
-		for _, failed := range slices.Backward(messages.Failed) { // the farm lists the newest of a sender first
-			e, ok := errors.AsType[*TaskError](failed)
-			if !ok || retried[e.Task] {
-				continue
-			}
-			retried[e.Task] = true
-			if _, err := s.c.Retry(ctx, e.Task); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"farm/internal/work/group"
 )
 
 // Limits of a step.
@@ -18,6 +20,7 @@ const (
 	stepParallel  = 256      // submissions on their way, and separately tasks for whose results the client waits
 	maxHeldBytes  = 64 << 20 // results that wait for those of earlier namespaces; beyond it, the client asks for no further ones
 	cancelTime    = 5 * time.Second
+	sealTime      = time.Second
 	cancelTimePer = 2 * time.Millisecond // adds to cancelTime for each task
 )
 
@@ -29,6 +32,10 @@ type step struct {
 	mayExist bool      // an earlier call can have submitted its tasks
 	all      []*member // one for each namespace of the view
 	members  []*member // those that take part in this call
+
+	isRecorded bool     // the farm has a record of the step, or is asked for one
+	opening    *opening // nil unless the cells can overtake that request
+	notices    []string
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
 	isSlow   atomic.Bool   // see takeRoom
@@ -74,7 +81,7 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 		}
 	}
 	for i, name := range v.names {
-		m := &member{namespace: name, id: stepTaskID(s.task.ID, i), submitted: make(chan struct{})}
+		m := &member{namespace: name, id: group.TaskID(s.task.ID, i), submitted: make(chan struct{})}
 		s.all = append(s.all, m)
 		if o.Resume != nil && !resumed[name] {
 			m.effect = tookEffect
@@ -261,7 +268,7 @@ func (s *step) report() (*StepReport, error) {
 			failed = append(failed, &NamespaceError{m.namespace, m.err})
 		}
 	}
-	r := &StepReport{ID: s.task.ID, Changed: names[tookEffect], Unchanged: names[noEffect], Unknown: names[unknownEffect]}
+	r := &StepReport{ID: s.task.ID, Changed: names[tookEffect], Unchanged: names[noEffect], Unknown: names[unknownEffect], Notices: s.notices}
 	if len(failed) > 0 {
 		return r, &ViewError{failed, len(s.all)}
 	}

@@ -150,7 +150,7 @@ func (s *step) clearFailure(ctx context.Context, m *member) error {
 func (s *step) offer(ctx context.Context, m *member, t *Task, msg *api.Submit) (*api.Task, error) {
 	msg.Awaited = !s.options.Detach
 	m.mayBeLive.Store(true)
-	r, err := s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+	r, err := s.submitCell(ctx, t, msg)
 	isUnanswered := ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrClosed)
 	if err == nil || isUnanswered {
 		m.effect = unknownEffect

@@ -3,12 +3,8 @@ package tasks
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
-	"sync"
 
 	"farm/api"
 	"farm/internal/work/feature"
@@ -21,28 +17,57 @@ import (
 // Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would be lost, if tasks are
 // unfinished, or if a history lacks the earlier content. A namespace that changes after the check keeps its content, and is in
 // the *ViewError. Repeat an interrupted call to restore the rest.
+//
+// From feature level 9, the last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
+// waiting and failed tasks of the step, so only its running tasks are an obstacle.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	if err := v.c.conn.Require(ctx, feature.StepUndo); err != nil {
 		return nil, err
 	}
-	u := &undoing{view: v, step: step, tasks: map[string]bool{}}
-	err = u.findTasks(ctx)
-	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) { // a history shows only the IDs of tasks
-		u = &undoing{view: v, step: whole, tasks: map[string]bool{}}
-		err = u.findTasks(ctx)
+	x, err := v.c.findStep(ctx, step, true)
+	if whole := stepOfTask(step); whole != "" && x == nil && err == nil { // a history shows only the IDs of tasks
+		x, err = v.c.findStep(ctx, whole, true)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
+		return nil, err
+	case x == nil:
+		return v.undoUnrecorded(ctx, step)
+	}
+	if err := v.checkUndo(x); err != nil {
 		return nil, err
 	}
-	plans := make([]*api.RestoreNamespace, len(v.names))
-	err = v.each(func(i int, n *Namespace) (err error) {
-		plans[i], err = u.plan(ctx, n.name)
-		return err
+	if x, err = v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO); err != nil {
+		return nil, err
+	}
+	plans := make([]*api.RestoreNamespace, len(x.Namespaces))
+	for _, i := range x.Changed {
+		plans[i] = &api.RestoreNamespace{Id: undoMark(x.Id) + "-" + NewID(), Namespace: x.Namespaces[i], Step: x.Id}
+	}
+	return v.c.View(x.Namespaces...).restoreAll(ctx, x.Id, plans)
+}
+
+// checkUndo compares the view with the group of a step, and returns the obstacles of all namespaces.
+// The farm checks again, but names only the first.
+func (v *View) checkUndo(x *api.Step) error {
+	err := v.each(func(i int, n *Namespace) error {
+		if i < len(x.Namespaces) && x.Namespaces[i] != n.name {
+			return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, x.Tasks[i], x.Namespaces[i])
+		}
+		if reason := x.Obstacles[uint32(i)]; reason != "" {
+			return fmt.Errorf("%w: %s", ErrConflict, reason)
+		}
+		return nil
 	})
-	if err != nil {
-		return nil, err
+	if err == nil && len(v.names) < len(x.Namespaces) {
+		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, x.Id, x.Namespaces[len(v.names)])
 	}
-	if err := u.mark(ctx, plans); err != nil {
+	return err
+}
+
+// restoreAll sends the request of each namespace that has one, and returns those that it has restored.
+func (v *View) restoreAll(ctx context.Context, step string, plans []*api.RestoreNamespace) (restored []string, err error) {
+	if err := v.c.markUndo(ctx, step, plans); err != nil {
 		return nil, err
 	}
 	restored = make([]string, len(v.names))
@@ -59,113 +84,16 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	return slices.DeleteFunc(restored, func(name string) bool { return name == "" }), err
 }
 
-// undoing is one call of View.Undo.
-type undoing struct {
-	view  *View
-	step  string
-	tasks map[string]bool // IDs that the step has given its tasks
-	began int64           // time of its first submission
-}
-
-// findTasks reads the tasks of the step, and checks that they and their messages have ended.
-func (u *undoing) findTasks(ctx context.Context) error {
-	c := u.view.c
-	var mu sync.Mutex
-	err := u.view.each(func(i int, n *Namespace) error {
-		id := stepTaskID(u.step, i)
-		t, err := c.farm.TaskWithOptions(ctx, id)
-		if errors.Is(err, ErrNotFound) && len(u.view.names) == 1 { // see adoptSingleTask
-			id = u.step
-			t, err = c.farm.TaskWithOptions(ctx, id)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		u.tasks[id] = true
-		switch {
-		case errors.Is(err, ErrNotFound): // an interrupted step lacks tasks
-		case err != nil:
-			return err
-		case t.Namespace != n.name:
-			return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, id, t.Namespace)
-		case !State(t.State).Final():
-			return fmt.Errorf("%w: task %s has not ended: wait for it, or cancel it", ErrConflict, id)
-		case u.began == 0 || t.Submitted < u.began:
-			u.began = t.Submitted
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	if u.began == 0 {
-		return fmt.Errorf("%w: there is no step %s; the tasks of a step ID are ID-0, ID-1 and so on", ErrNotFound, u.step)
-	}
-	switch t, err := c.farm.TaskWithOptions(ctx, stepTaskID(u.step, len(u.tasks))); {
-	case err == nil:
-		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, u.step, t.Namespace)
-	case !errors.Is(err, ErrNotFound):
-		return err
-	}
-	messages, err := c.messagesFrom(ctx, slices.Collect(maps.Keys(u.tasks)))
-	if messages.Due > 0 {
-		return fmt.Errorf("%w: step %s has unfinished messages (%d): wait for them, or cancel them", ErrConflict, u.step, messages.Due)
-	}
-	return err
-}
-
 // undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with it.
 func undoMark(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }
 
-// mark gives the first request the ID by which View.Step recognizes an undone step, unless an earlier call has used it.
-func (u *undoing) mark(ctx context.Context, plans []*api.RestoreNamespace) error {
-	earlier, err := u.view.c.findTask(ctx, undoMark(u.step))
+// markUndo gives the first request the ID by which a client recognizes an undone step without its
+// record, unless an earlier call has used it.
+func (c *Client) markUndo(ctx context.Context, step string, plans []*api.RestoreNamespace) error {
+	earlier, err := c.findTask(ctx, undoMark(step))
 	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })
 	if earlier == nil && first >= 0 {
-		plans[first].Id = undoMark(u.step)
+		plans[first].Id = undoMark(step)
 	}
 	return err
-}
-
-// owns reports whether the step or one of its messages has made a version.
-func (u *undoing) owns(v *api.Version) bool { return u.tasks[v.Task] || u.tasks[v.Origin] }
-
-// plan returns the request that undoes the step in a namespace, or nil if there is nothing to undo.
-func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace, error) {
-	r, err := u.view.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: name}}}, false)
-	if errors.Is(err, ErrNotFound) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	if r.GetHistory().GetBusy() {
-		return nil, fmt.Errorf("%w: it has unfinished tasks: wait for them, or cancel them", ErrConflict)
-	}
-	prefix := undoMark(u.step)
-	versions := r.GetHistory().GetVersions()
-	before := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
-	if before < 0 {
-		return nil, fmt.Errorf("%w: it has no version from before the step, which has created it or changed it too often", ErrConflict)
-	}
-	base := versions[before]
-	switch {
-	case !strings.HasPrefix(base.Task, prefix) && !u.precedes(versions[before:]):
-		return nil, fmt.Errorf("%w: the later work of task %s would be lost", ErrConflict, base.Task)
-	case before == 0:
-		return nil, nil
-	case !base.Restorable:
-		return nil, fmt.Errorf("%w: the step has overwritten more data than the history keeps", ErrConflict)
-	}
-	return &api.RestoreNamespace{Id: prefix + "-" + NewID(), Namespace: name, Version: base.Number, Expected: versions[0].Number}, nil
-}
-
-// precedes reports whether the rest of a history is sure to be free of the step's changes.
-func (u *undoing) precedes(versions []*api.Version) bool {
-	for _, v := range versions {
-		ancestor, _, _ := strings.Cut(v.Task, "/") // a timer has no origin, and neither has an expired message
-		if u.owns(v) || u.tasks[ancestor] {
-			return false
-		}
-	}
-	oldest := versions[len(versions)-1]
-	return oldest.Number == 1 || oldest.Made <= u.began
 }

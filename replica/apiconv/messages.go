@@ -38,6 +38,7 @@ func listMessages(q *api.ListMessages, by string) View {
 			if s.PermitsNamespace(by, name).Code != scheduler.OK {
 				continue
 			}
+			addSteps(list, s, name)
 			due, failed := s.MessagesTo(name, min(1, maxFailedMessages-len(list.Failed)))
 			if due {
 				list.Due++

@@ -117,7 +117,7 @@ func OperationOf(c *api.Call) *Operation {
 			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s, c.By)}}}
 		}}
 	}
-	return deploymentOperation(c)
+	return stepOperation(c)
 }
 
 // Failure returns an answer with an error.

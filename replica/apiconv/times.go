@@ -22,6 +22,10 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		by.moveTasks(x.Tasks.Tasks)
 	case *api.Reply_Messages:
 		by.moveTasks(x.Messages.Failed)
+	case *api.Reply_Step:
+		by.moveSteps(x.Step)
+	case *api.Reply_Loops:
+		by.moveSteps(x.Loops.Loops...)
 	case *api.Reply_Activity:
 		by.moveTasks(slices.Concat(x.Activity.Timers, x.Activity.Unfinished, x.Activity.Latest, x.Activity.Failed))
 	case *api.Reply_Overview:
@@ -123,5 +127,12 @@ func deadlineText(t int64) string {
 func (by timeShift) moveTasks(list []*api.Task) {
 	for _, t := range list {
 		by.moveTask(t)
+	}
+}
+
+func (by timeShift) moveSteps(list ...*api.Step) {
+	for _, x := range list {
+		by.move(&x.Began, &x.Active)
+		by.moveTasks(x.Failed)
 	}
 }

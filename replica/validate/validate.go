@@ -39,6 +39,11 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 		return cmp.Or(newID("task ID", c.ID, farm), task(c, farm))
 	case *scheduler.OpenJob:
 		return cmp.Or(newID("job ID", c.ID, farm), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached, farm))
+	case *scheduler.OpenStep:
+		if c.Task == nil {
+			return newID("step ID", c.ID, farm)
+		}
+		return cmp.Or(newID("step ID", c.ID, farm), task(c.Task, farm))
 	case *scheduler.SetQueue:
 		return queue(c)
 	case *scheduler.PutSchedule:
@@ -76,6 +81,8 @@ func changeOfExisting(c scheduler.Command) *Refusal {
 		return reference("task", c.ID)
 	case *scheduler.RemoveTask:
 		return reference("task", c.ID)
+	case *scheduler.ChangeStep:
+		return reference("step", c.ID)
 	case *scheduler.SealJob:
 		return reference("job", c.ID)
 	case *scheduler.CancelJob:

@@ -72,9 +72,10 @@ const (
 	StepUndo     // a restore can state the version that it replaces
 	Following    // a submission can name the task that it follows
 
-	RoundsInCode // running code can ask for its round and its group
-	DistantTimes // start times and deadlines can be a hundred years away
-	Sources      // tasks record why they exist, and whether a client waits
+	RecordedSteps // steps have records, and the farm can repeat them
+	RoundsInCode  // running code can ask for its round and its group
+	DistantTimes  // start times and deadlines can be a hundred years away
+	Sources       // tasks record why they exist, and whether a client waits
 
 	count
 )
@@ -149,9 +150,10 @@ var table = [count]struct {
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
 	Following:    {level: 8},
 
-	RoundsInCode: {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
-	DistantTimes: {9, "a later time needs", ""},
-	Sources:      {9, "the sources of tasks need", ""},
+	RecordedSteps: {9, "--rounds (Rounds) needs", "repeat the step in a loop of your own"},
+	RoundsInCode:  {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
+	DistantTimes:  {9, "a later time needs", ""},
+	Sources:       {9, "the sources of tasks need", ""},
 }
 
 // Level returns the first feature level that has the feature.

@@ -29,6 +29,7 @@ const (
 	Schedule Kind = "schedule" // a schedule cannot submit its task
 	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
+	Loop     Kind = "loop"     // a loop has failed, or cannot submit its cells
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
 	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
@@ -37,7 +38,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Slow, Slots, Retrying, Failed, Lost}
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Slow, Slots, Retrying, Failed, Lost}
 
 // The points at which a state becomes a problem.
 const (
@@ -58,6 +59,7 @@ type Facts struct {
 	Limits    []*api.LimitUsage // of the state
 	Backlog   string            // describes the largest part of the account of memory
 	Schedules []*api.Schedule
+	Loops     []*api.Step
 	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
 	// revoked tokens.
 	Expiry   map[string]int64
@@ -94,6 +96,7 @@ func Find(facts Facts) []*api.Problem {
 	f.asideWorkers()
 	f.jobs()
 	f.stalledJobs()
+	f.loops()
 	f.heldSlots()
 	f.failures()
 	f.lostFailures()

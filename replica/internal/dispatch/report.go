@@ -24,7 +24,8 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Until != 0 && x.d.store.Level() < scheduler.WaitingHandlers { // older nodes could not read the command
 		c.Until = 0
 	}
-	if !x.d.recordsUsage.Load() { // older nodes could not read the command
+	c.VotesToStop = c.VotesToStop && feature.RecordedSteps.In(x.d.store.Level()) // older nodes could not read the command
+	if !x.d.recordsUsage.Load() {                                                // older nodes could not read the command
 		c.Usage = nil
 	}
 	if c.Outcome.GetLeft() != nil && x.d.store.Level() < scheduler.NamedFiles { // older nodes could not read the command

@@ -52,7 +52,7 @@ var errNoRoomForRequest = status.Error(codes.Unavailable, noRoomForRequest)
 // DataBytes returns the size of a call that brings data, or 0 if the call is too small to count in a budget.
 func (c *Call) DataBytes() int64 {
 	switch c.Op.(type) {
-	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import, *api.Call_OpenJob, *api.Call_PutSchedule, *api.Call_Deploy:
+	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import, *api.Call_OpenJob, *api.Call_PutSchedule, *api.Call_Deploy, *api.Call_OpenStep:
 		if size := proto.Size(c.Call); size > smallRequest {
 			return int64(size)
 		}

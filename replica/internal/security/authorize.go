@@ -97,8 +97,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
 		return rule{right: read, namespace: op.ListChanges.GetNamespace()}
-	case *api.Call_ListDeployments, *api.Call_GetDeployment, *api.Call_ListMessages: // their views apply the patterns of the token
-		return rule{right: read}
+	case *api.Call_ListDeployments, *api.Call_GetDeployment, *api.Call_ListMessages, *api.Call_GetStep, *api.Call_ListLoops:
+		return rule{right: read} // their views apply the patterns of the token
 	case *api.Call_ListMethods:
 		return rule{right: read | scheduler.MayCall, namespace: op.ListMethods.GetNamespace()}
 	case *api.Call_GetSchedule:
@@ -112,7 +112,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
 		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
-	case *api.Call_KeepReceipt, *api.Call_Deploy, *api.Call_RemoveDeployment:
+	case *api.Call_KeepReceipt, *api.Call_OpenStep, *api.Call_ChangeStep, *api.Call_Deploy, *api.Call_RemoveDeployment:
 		return rule{right: run}
 	case *api.Call_Submit, *api.Call_Detach:
 		return rule{right: run | scheduler.MayCall}

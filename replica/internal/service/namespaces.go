@@ -111,6 +111,9 @@ func historyView(s *scheduler.State, name string) *api.History {
 
 // restoreBody returns the body of the task for a request. Below its feature level, all nodes refuse a body with two versions.
 func restoreBody(q *api.RestoreNamespace) []byte {
+	if q.GetStep() != "" {
+		return scheduler.UndoBody(q.Step)
+	}
 	body := scheduler.RestoreBody(q.GetVersion())
 	if q.GetExpected() != 0 {
 		body = append(body, scheduler.RestoreBody(q.Expected)...)

@@ -35,6 +35,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.SlotHolders = slotHolders(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
+		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
 		f.Callers = callers(s, limited)
 		addToken := func(id string) {
 			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {

@@ -47,6 +47,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	if feature.Sources.In(n.store.Level()) {
 		cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
 	}
+	if feature.RecordedSteps.In(n.store.Level()) {
+		cmd.Step = s.Step
+	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {

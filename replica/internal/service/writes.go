@@ -73,7 +73,7 @@ func dropBody(q *api.DropNamespace) []byte {
 // attachedTo returns the attachments of a call, or nil.
 func attachedTo(c *api.Call) *api.Attachments {
 	return cmp.Or(c.GetSubmit().GetAttached(), c.GetOpenJob().GetSpec().GetAttached(), c.GetPutSchedule().GetSchedule().GetTask().GetAttached(),
-		c.GetDeploy().GetDeployment().GetProgram().GetAttached())
+		c.GetDeploy().GetDeployment().GetProgram().GetAttached(), c.GetOpenStep().GetTask().GetAttached())
 }
 
 // operate applies the command of an operation, and answers the call with the result.

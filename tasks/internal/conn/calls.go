@@ -128,7 +128,7 @@ func firstError(failed []error, calls int) error {
 // Start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. Start itself waits only while the pending calls have reached maxPending.
 func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*Call, error) {
-	if err := c.CheckLevel(ctx, cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask())); err != nil {
+	if err := c.CheckLevel(ctx, cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask(), msg.GetOpenStep().GetTask())); err != nil {
 		return nil, err
 	}
 	size := proto.Size(msg)

@@ -1,0 +1,171 @@
+package apiconv
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/work/feature"
+	"farm/scheduler"
+)
+
+// Limits of the answers about steps.
+const (
+	maxLoopWork      = 200     // bytes of Step.work
+	maxObstacles     = 100     // elements of Step.obstacles
+	maxLoopListBytes = 2 << 20 // beyond it, the older loops of a list lack their namespaces
+)
+
+// stepOperation continues OperationOf with the calls that concern steps.
+func stepOperation(c *api.Call) *Operation {
+	switch op := c.Op.(type) {
+	case *api.Call_OpenStep:
+		q := op.OpenStep
+		return stepChange(showStep(q.GetId(), q.GetDetails(), c.By), func(s *scheduler.State) (scheduler.Command, error) {
+			return openStep(s, q, c.By)
+		})
+	case *api.Call_ChangeStep:
+		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
+		o := stepChange(showStep(id, change != api.ChangeStep_SEAL, c.By), func(*scheduler.State) (scheduler.Command, error) {
+			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
+		})
+		o.Removes = change == api.ChangeStep_REMOVE
+		return o
+	case *api.Call_GetStep:
+		return &Operation{Reply: showStep(op.GetStep.GetId(), op.GetStep.GetDetails(), c.By)}
+	case *api.Call_ListLoops:
+		return &Operation{Reply: listLoops(c.By)}
+	}
+	return deploymentOperation(c)
+}
+
+var stepChanges = map[api.ChangeStep_Change]scheduler.StepChange{
+	api.ChangeStep_SEAL:   scheduler.SealStep,
+	api.ChangeStep_STOP:   scheduler.StopStep,
+	api.ChangeStep_UNDO:   scheduler.UndoStep,
+	api.ChangeStep_REMOVE: scheduler.RemoveStep,
+}
+
+func stepChange(reply View, command func(*scheduler.State) (scheduler.Command, error)) *Operation {
+	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if !feature.RecordedSteps.In(s.Level) { // the command would stop the nodes of earlier releases
+			return nil, feature.RecordedSteps.Refusal()
+		}
+		return command(s)
+	}}
+}
+
+func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
+	c = &scheduler.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
+	task := q.GetTask()
+	if task == nil {
+		return c, nil
+	}
+	if task.Job != "" || len(c.Group) == 0 || task.Namespace != c.Group[0] {
+		return nil, errors.New("the task of a step has no job, and names the first namespace of the group")
+	}
+	if c.Task, err = Submit(task); err != nil {
+		return nil, err
+	}
+	if len(task.Work.Args) > 0 {
+		err = CheckArguments(s, c.Task, task.Work.Args, by)
+	}
+	return c, err
+}
+
+func showStep(id string, details bool, by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		v, token := &api.Step{}, s.Token(by)
+		if !details {
+			if x := s.StepInfo(id, token); x != nil {
+				v = step(x)
+			}
+		} else if x := s.StepDetails(id, token); x != nil {
+			v = stepWithDetails(x, token)
+		}
+		return &api.Reply{Result: &api.Reply_Step{Step: v}}
+	}
+}
+
+func step(x *scheduler.StepInfo) *api.Step {
+	v := &api.Step{Id: x.ID, Undone: x.Undone, Began: x.Began, Active: x.Active, Cells: uint64(x.Cells), Messages: uint64(x.Messages)}
+	if x.Rounds == 0 {
+		return v
+	}
+	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
+	v.Stopping = x.Stopping && x.State == scheduler.Running
+	switch {
+	case x.Undone:
+		v.Problem = "it was undone"
+	case x.Refusal != "":
+		v.Problem = fmt.Sprintf("a cell of round %d cannot be submitted: %s", x.Done+1, x.Refusal)
+	case x.Failures == 1:
+		v.Problem = fmt.Sprintf("a task of round %d has failed or was cancelled", x.Done+1)
+	case x.Failures > 1:
+		v.Problem = fmt.Sprintf("%d tasks of round %d have failed or were cancelled", x.Failures, x.Done+1)
+	}
+	var work api.Work
+	if proto.Unmarshal(x.Task.Body, &work) == nil {
+		v.Work = text.Clip(cmp.Or(work.Call, work.Source), maxLoopWork)
+	}
+	return v
+}
+
+func stepWithDetails(x *scheduler.StepDetails, token *scheduler.Token) *api.Step {
+	v := step(&x.StepInfo)
+	v.Namespaces, v.Tasks = x.Group, x.CellIDs
+	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)
+	v.Changed, v.Replaced = positions(x.Changed), positions(x.Reset)
+	v.Obstacles = map[uint32]string{}
+	for i, reason := range x.Obstacles {
+		if reason != "" && len(v.Obstacles) < maxObstacles {
+			v.Obstacles[uint32(i)] = reason
+		}
+	}
+	var failures api.MessageList
+	addFailedMessages(&failures, x.Failed, token)
+	v.Failed = failures.Failed
+	return v
+}
+
+func positions(list []int) []uint32 {
+	out := make([]uint32, len(list))
+	for i, position := range list {
+		out[i] = uint32(position)
+	}
+	return out
+}
+
+func listLoops(by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		loops, size := s.Loops(s.Token(by)), 0
+		list := &api.LoopList{Loops: make([]*api.Step, len(loops))}
+		for i, x := range slices.Backward(loops) {
+			v := step(x)
+			if size < maxLoopListBytes {
+				v.Namespaces = x.Group
+			}
+			size += proto.Size(v)
+			list.Loops[i] = v
+		}
+		return &api.Reply{Result: &api.Reply_Loops{Loops: list}}
+	}
+}
+
+// addSteps adds the unfinished steps of a namespace to a list.
+func addSteps(list *api.MessageList, s *scheduler.State, namespace string) {
+	hasCell, loops := s.StepsIn(namespace)
+	if hasCell {
+		list.Cells++
+	}
+	for _, id := range loops {
+		if !slices.Contains(list.Loops, id) {
+			list.Loops = append(list.Loops, id)
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package scheduler
+
+import (
+	"strconv"
+
+	"farm/internal/chunk"
+	"farm/internal/work/group"
+	"farm/scheduler/internal/heap"
+)
+
+// A step runs one task, its cell, in each namespace of a group. Its messages are the subtasks of
+// the cells and their subtasks, without timers. (The method Step has nothing to do with it.) A job
+// would not serve as its record: a job has one program, takes no methods, and keeps all its tasks.
+//
+// The client of a plain step submits the cells, because each can have its own code, and because the
+// farm may lack space for all at once. A loop is a step whose cells the farm creates, once a round.
+//
+//	steps_open.go    OpenStep begins, repeats or resumes a step
+//	steps_tasks.go   tasks join and leave their step
+//	steps_order.go   messages are held until they may run
+//	steps_loop.go    rounds
+//	steps_resume.go  failed tasks run again with other code
+//	steps_end.go     ChangeStep stops, undoes or removes a step
+//	steps_trail.go   namespaces keep their content from before the last steps
+//	steps_store.go   the records
+//
+// A step is open, and in memory, while it has live tasks or expects some. An event only changes
+// numbers and calls stepStore.changed. Before the command ends, advanceStep draws the consequences,
+// or a portion of them.
+
+// Limits of steps.
+const (
+	maxGroup     = 10_000 // namespaces of a step
+	maxOpenSteps = 100_000
+	maxOpenLoops = 1000 // running, failed and stopped loops
+	maxRounds    = 1_000_000_000
+	// clientPatience is the time for which a step without a live cell expects more from its client.
+	clientPatience = 60 * second
+)
+
+// memberFlags describes one namespace of a step's group.
+type memberFlags = byte
+
+const (
+	cellExpected  memberFlags = 1 << iota // the client has yet to submit the cell
+	cellSucceeded                         // only in a plain step
+	cellOvertaken                         // a message has succeeded before the cell
+	memberChanged                         // the step has changed it, and no undo has restored it
+	memberReset                           // it was set, restored or removed between two such changes
+	memberVoted                           // it wants the loop to end after this round
+)
+
+// stepRecord is a plain step or a loop.
+type stepRecord struct {
+	// These fields rarely change, and have a record of their own.
+	id    string
+	group []string // assignments share it, so it is replaced and never changed
+	task  *Submit  // the cell of a loop, or the code and options of a resumption; can be nil
+
+	stepProgress
+	members []memberFlags // by position
+
+	// The other fields exist only in an open step, and follow from the records.
+	positions   map[string]int
+	expected    int            // members with cellExpected
+	live, cells int            // live tasks, and the cells among them
+	admitted    int            // live tasks in the phase admitted
+	inWave      map[uint64]int // live tasks by their wave
+	held        map[int]*heap.Heap[heldMessage]
+	counted     uint64 // its bytes in the account of memory
+	wakeIndex   heap.Position
+	dirty       bool
+
+	// Work for advanceStep.
+	pending bool     // it is in stepStore.pending
+	gates   []int    // positions whose cells may admit messages now
+	stalled []string // namespaces in which a message of the loop has just failed
+}
+
+// stepProgress has the stored numbers of a step.
+type stepProgress struct {
+	serial     uint64 // distinguishes steps that have had the same ID
+	by         string // token that has opened or resumed it
+	began      int64  // log times, like wake
+	active     int64  // of the last event
+	wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
+	lastChange uint64 // counters.Order at its last change of a member
+
+	alone   bool // the first cell has the ID of the step itself
+	watched bool // a client has waited for its messages
+	sealed  bool // the client submits no more cells for now
+	holds   bool // it holds the attachments of task
+	ending  bool // its live and failed tasks are being removed
+	undone  bool
+
+	resumed    uint64 // counters.Order at the last resumption
+	resumeFrom uint64 // stepLink.sent of the next failed task that runs again; 0: none
+
+	rounds   uint64 // 0 in a plain step
+	round    uint64 // the newest that has begun, from 1
+	done     uint64 // completed rounds
+	created  uint64 // cells of the newest round so far
+	wave     uint64 // see steps_order.go
+	failed   uint64 // failed and cancelled tasks of a loop
+	stopping bool   // no further round begins
+	agreed   bool   // all members have voted to stop
+	refusal  string // the reason why the next cell cannot be created, or empty
+	refused  bool   // that reason does not pass by itself
+}
+
+func (x *stepRecord) isLoop() bool { return x.rounds > 0 }
+
+// cellID returns the ID of the cell for a position. In a loop, that cell belongs to the given round.
+// Its ID is never used again, because a late report must not pass for one of a later round.
+func (x *stepRecord) cellID(round uint64, position int) string {
+	switch {
+	case x.isLoop():
+		return x.id + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.serial, 36)
+	case x.alone && position == 0:
+		return x.id
+	}
+	return group.TaskID(x.id, position)
+}
+
+// expect sets or clears the flag cellExpected.
+func (x *stepRecord) expect(position int, expected bool) {
+	switch was := x.members[position]&cellExpected != 0; {
+	case expected && !was:
+		x.members[position] |= cellExpected
+		x.expected++
+	case was && !expected:
+		x.members[position] &^= cellExpected
+		x.expected--
+	}
+}
+
+// positionsWith returns the positions of the members that have a flag.
+func (x *stepRecord) positionsWith(flag memberFlags) (list []int) {
+	for i, flags := range x.members {
+		if flags&flag != 0 {
+			list = append(list, i)
+		}
+	}
+	return list
+}
+
+// wakeSteps begins an entry with the steps whose time has come.
+func (s *State) wakeSteps() {
+	l := &s.steps
+	for len(l.byWake) > 0 && l.byWake[0].step.wake <= s.Clock {
+		x := l.byWake[0].step
+		l.setWake(x, 0)
+		x.checkAllGates()
+		l.changed(x, x.active)
+	}
+	l.expire(s.Clock)
+}
+
+// advanceStep does the work that events have made possible for an open step.
+func (s *State) advanceStep(x *stepRecord) {
+	x.pending = false
+	if s.steps.open[x.id] != x {
+		return
+	}
+	if x.cells == 0 && x.active+clientPatience <= s.Clock {
+		x.seal()
+	}
+	switch {
+	case x.ending:
+		s.endTasksOf(x)
+	case x.undone:
+	case x.isLoop():
+		s.resumeTasks(x)
+		s.advanceLoop(x)
+	default:
+		s.resumeTasks(x)
+		s.admitBehindCells(x)
+	}
+	x.gates, x.stalled = nil, nil
+	switch {
+	case s.steps.open[x.id] != x: // it was removed
+	case x.isOver(s.Clock):
+		s.releaseCode(x)
+		s.steps.close(x, s.Clock)
+	case !s.mayDo(stepping):
+		s.steps.setWake(x, max(s.Clock, 1))
+	default:
+		s.steps.setWake(x, x.nextTimeout(s.Clock))
+	}
+}
+
+// isOver reports whether a step can leave the memory.
+func (x *stepRecord) isOver(now int64) bool {
+	switch {
+	case x.live > 0 || x.ending || x.resumeFrom != 0:
+		return false
+	case x.undone: // each restore would load it again
+		return x.sealed || !x.hasChangedMember()
+	case x.isLoop():
+		return x.hasSucceeded() || x.isStopped() && x.active+Retention <= now
+	}
+	return x.sealed || x.expected == 0
+}
+
+// nextTimeout returns the log time at which an open step changes without an event, or 0.
+func (x *stepRecord) nextTimeout(now int64) int64 {
+	awaitsClient := x.undone || x.expected > 0 && x.cells == 0
+	switch {
+	case awaitsClient && !x.sealed:
+		return x.active + clientPatience
+	case x.isStopped():
+		return x.active + Retention
+	case x.refusal != "" && !x.refused:
+		return now + second
+	}
+	return 0
+}
+
+// heldValues returns the program and the files that a step holds.
+func (x *stepRecord) heldValues() []*chunk.Manifest {
+	if !x.holds {
+		return nil
+	}
+	return x.task.Options.attached().Manifests()
+}
+
+// releaseCode releases the program and the files of a step that needs them no more.
+func (s *State) releaseCode(x *stepRecord) {
+	if x.holds {
+		s.blobs.release(x.task.Options.attached(), s.Clock)
+		x.holds = false
+	}
+}

@@ -1,0 +1,156 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+	"farm/internal/work/source"
+)
+
+// StepChange is the action of a ChangeStep.
+type StepChange uint8
+
+const (
+	// SealStep ends the wait of a plain step for the cells that its client has not submitted.
+	SealStep StepChange = iota + 1
+	// StopStep lets a loop begin no further round until the next OpenStep.
+	StopStep
+	// UndoStep checks that all namespaces can be restored, and removes the waiting and failed tasks.
+	// The client then restores each changed namespace with UndoBody.
+	UndoStep
+	// RemoveStep forgets a loop that does not run, with its waiting and failed tasks.
+	RemoveStep
+)
+
+// ChangeStep changes a step. It needs feature level 9.
+type ChangeStep struct {
+	ID     string
+	Change StepChange
+}
+
+// AppendTo implements Command.
+func (c *ChangeStep) AppendTo(b []byte) []byte {
+	return append(wire.AppendString(append(b, cmdChangeStep), c.ID), byte(c.Change))
+}
+
+func (s *State) changeStep(c *ChangeStep) Result {
+	if s.Level < recordedSteps {
+		return noSteps()
+	}
+	x := s.steps.find(c.ID)
+	if r := s.stepChangeAllowed(c, x); r.Code != OK {
+		return r
+	}
+	s.steps.reopen(x, s.Clock)
+	switch c.Change {
+	case SealStep:
+		x.seal()
+	case StopStep:
+		x.stopping = true
+		if x.created == 0 && x.round > x.done { // the round still waits for its first cell
+			x.round, x.refusal, x.refused = x.done, "", false
+		}
+	default:
+		x.ending, x.undone = true, c.Change == UndoStep
+		x.sealed, x.resumeFrom = false, 0
+	}
+	return Result{Code: OK}
+}
+
+// stepChangeAllowed checks a command against its step, which can be nil.
+func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
+	needsLoop := c.Change == StopStep || c.Change == RemoveStep
+	switch {
+	case c.Change < SealStep || c.Change > RemoveStep:
+		return refuse(Invalid, "unknown change of a step")
+	case needsLoop && (x == nil || !x.isLoop()):
+		return refuse(NotFound, "there is no loop %.200s", c.ID)
+	case x == nil:
+		return refuse(NotFound, "there is no step %.200s", c.ID)
+	case c.Change == SealStep || c.Change == StopStep:
+		return Result{Code: OK}
+	}
+	if running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x }); len(running) > 0 {
+		if x.isLoop() {
+			return refuse(Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.id)
+		}
+		return refuse(Conflict, "task %s has not ended: wait for it, or cancel it", running[0].ID)
+	}
+	for i := 0; c.Change == UndoStep && i < len(x.group); i++ {
+		if r := s.undoAllowed(x, i); r.Code != OK {
+			return refuse(r.Code, "%s: %s", x.group[i], r.Detail)
+		}
+	}
+	return Result{Code: OK}
+}
+
+// undoAllowed checks that an undo would restore a member, and lose no other work there.
+func (s *State) undoAllowed(x *stepRecord, position int) Result {
+	n, flags := s.namespaces.get(x.group[position]), x.members[position]
+	if n == nil {
+		return Result{Code: OK}
+	}
+	if slices.ContainsFunc(n.tasks, func(t *TaskRecord) bool { return s.steps.of(t) != x }) {
+		return refuse(Conflict, "it has unfinished tasks: wait for them, or cancel them")
+	}
+	if !x.isLoop() && flags&cellSucceeded == 0 {
+		if t := s.Task(x.cellID(0, position)); t != nil && t.link() == nil {
+			return refuse(Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
+		}
+	}
+	if flags&memberChanged == 0 || !n.Exists() {
+		return Result{Code: OK}
+	}
+	return s.namespaces.canUndo(n, x.serial)
+}
+
+func (x *stepRecord) hasChangedMember() bool {
+	return slices.ContainsFunc(x.members, func(flags memberFlags) bool { return flags&memberChanged != 0 })
+}
+
+// isEnding reports whether a later portion will remove a live task.
+func (l *stepStore) isEnding(t *TaskRecord) bool {
+	x := l.of(t)
+	return x != nil && x.ending
+}
+
+// endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
+// failed tasks, because a retry would add a part of an undone step to the correct result.
+func (s *State) endTasksOf(x *stepRecord) {
+	for s.mayDo(stepping) {
+		if x.live > 0 {
+			s.cancelTasksOf(x)
+			continue
+		}
+		failed := s.failedInStep(x, 0, failuresPerScan)
+		for _, t := range failed {
+			s.spend(stepping, t)
+			if t.Source() == source.Request {
+				s.linkReply(s.tasks[t.tie().reply], t)
+			}
+			s.forgetFinished(t)
+		}
+		if len(failed) > 0 {
+			continue
+		}
+		x.ending, x.failed = false, 0
+		if !x.undone {
+			s.releaseCode(x)
+			s.steps.remove(x)
+		}
+		return
+	}
+}
+
+// cancelTasksOf cancels a portion of the live tasks of a step, the newest first.
+func (s *State) cancelTasksOf(x *stepRecord) {
+	for _, t := range slices.Backward(s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })) {
+		if !s.mayDo(stepping) {
+			return
+		}
+		s.spend(stepping, t)
+		if !t.State.Final() {
+			s.cancelTask(t)
+		}
+	}
+}

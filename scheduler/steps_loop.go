@@ -1,0 +1,113 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"farm/internal/work/kinds"
+)
+
+// A loop begins a round when all cells and messages of the round before have succeeded. Nothing
+// grows with the rounds: each cell replaces the finished cell of its namespace, and messages are
+// not kept (see storeFinished).
+
+func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
+func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round }
+func (x *stepRecord) needsRepair() bool  { return x.failed > 0 || x.refused }
+func (x *stepRecord) lacksCells() bool   { return x.created < uint64(len(x.group)) }
+
+// advanceLoop is the part of advanceStep for a loop.
+func (s *State) advanceLoop(x *stepRecord) {
+	for len(x.stalled) > 0 {
+		s.withholdAgain(x, takeFirst(&x.stalled))
+	}
+	isComplete := x.live == 0 && !x.lacksCells() && !x.needsRepair()
+	if x.round > x.done && isComplete {
+		x.done = x.round
+		x.agreed = len(x.positionsWith(memberVoted)) == len(x.group)
+	}
+	if x.round == x.done {
+		if x.hasSucceeded() || x.stopping {
+			return
+		}
+		x.beginRound()
+	}
+	s.createCells(x)
+	if x.lacksCells() || x.needsRepair() {
+		return
+	}
+	if x.inWave[x.wave] == 0 && x.live > 0 {
+		x.wave++
+	}
+	s.admitWave(x)
+}
+
+func (x *stepRecord) beginRound() {
+	x.round++
+	x.created, x.wave, x.resumed = 0, 0, 0
+	for i := range x.members {
+		x.members[i] &^= memberVoted
+	}
+}
+
+// createCells creates a portion of the missing cells of a round.
+func (s *State) createCells(x *stepRecord) {
+	for x.lacksCells() && !x.refused && s.mayDo(stepping) {
+		position := int(x.created)
+		cell, r := s.cellOf(x, position)
+		// A round that has begun must end, because only that frees the memory of its messages.
+		if r.Code == OK && position == 0 && s.memoryIsFull() && s.addsToBacklog(cell) {
+			r = s.lackOfMemory(x.by)
+		}
+		x.refusal = r.Detail
+		if r.Code != OK {
+			x.refused = !r.Passing
+			return
+		}
+		earlier := s.Task(x.cellID(x.round-1, position))
+		if earlier != nil && !s.retention.needed(earlier.ID, s.moment()) {
+			s.forgetFinished(earlier)
+		}
+		s.spend(stepping, s.createTask(cell, nil, x.by))
+		x.created++
+	}
+}
+
+// cellOf returns the submission of a cell in the current round, and checks it like a client's.
+func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
+	c := x.task.in(x.id, x.group[position]) // no client could use the real ID
+	c.Options = c.Options.clone()
+	c.Options.Needs = kinds.WithLevel(c.Options.Needs, recordedSteps)
+	s.SetDetached(c)
+	r := s.ownCodeAllowed(c)
+	c = s.withProgram(c, nil)
+	r = firstRefusal(r, s.submitAllowed(c, nil, nil))
+	c.ID = x.cellID(x.round, position)
+	r = firstRefusal(s.permitsWork(x.by, c), r)
+	c.Step = x.id
+	c.Options.Keep = cmp.Or(c.Options.Keep, Retention) // on that shelf it displaces no other task
+	if t := s.Task(c.ID); t != nil && !t.isCell() {
+		r = refuse(Conflict, "another task has the ID %s", c.ID)
+	}
+	return c, r
+}
+
+// lendOptions gives a message of a loop the timeout and the resources of the cells, unless it has its own.
+func (x *stepRecord) lendOptions(t *TaskRecord) {
+	if t.Namespace == "" {
+		return
+	}
+	t.Timeout = cmp.Or(t.Timeout, x.task.Timeout)
+	t.Options.Requires = cmp.Or(t.Options.Requires, x.task.Options.Requires)
+	t.Options.Needs = kinds.WithLevel(t.Options.Needs, recordedSteps)
+}
+
+// countVote records that a task which succeeds wants its loop to end.
+func (s *State) countVote(t *TaskRecord, c *Complete) {
+	x := s.steps.of(t)
+	if !c.VotesToStop || x == nil || !x.isLoop() {
+		return
+	}
+	if position, isMember := x.positions[t.Namespace]; isMember {
+		x.members[position] |= memberVoted
+	}
+}

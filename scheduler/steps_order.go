@@ -1,0 +1,205 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/scheduler/internal/heap"
+)
+
+// A cell must not see the messages of its own step. In a stencil, c0 computes and sends its new
+// value to c1. If that arrived first, c1 would mix the values of two iterations. So a step withholds
+// messages, which then wait outside all lines, like tasks with an open dependency.
+//
+// A plain step withholds a message until the receiver's cell is ahead of it in the line, or has
+// ended. A cell that is blocked admits messages too, because it may be waiting for them.
+//
+// A loop must give the same result however it is interrupted, and a sum of floats depends on its
+// order. So a round runs in waves: first all cells, then their messages, then the messages of those.
+// A wave enters the lines by the position of the senders, and then in the order of sending. After a
+// failure, the loop admits nothing, and withholds the later messages of that receiver again.
+
+// maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
+const maxAdmitted = 4096
+
+// loopGate is the key in stepRecord.held for all messages of a loop. A plain step uses positions.
+const loopGate = -1
+
+type heldMessage struct{ task *TaskRecord }
+
+func (m heldMessage) Before(o heldMessage) bool {
+	a, b := m.task.link(), o.task.link()
+	if !a.inLoop {
+		return a.sent < b.sent
+	}
+	return cmp.Or(compare(a.wave, b.wave), compare(a.sender, b.sender), compare(a.sent, b.sent)) < 0
+}
+
+func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex }
+
+func (x *stepRecord) gateOf(t *TaskRecord) int {
+	if x.isLoop() {
+		return loopGate
+	}
+	return x.positions[t.Namespace]
+}
+
+// firstHeld returns the next message at a gate, or nil.
+func (x *stepRecord) firstHeld(gate int) *TaskRecord {
+	if h := x.held[gate]; h != nil {
+		return (*h)[0].task
+	}
+	return nil
+}
+
+// withholds decides about a task that could enter its lines, and reports whether it must wait.
+func (s *State) withholds(t *TaskRecord) bool {
+	x := s.steps.of(t)
+	if x == nil {
+		return false
+	}
+	mustWait := !t.isCell()
+	if mustWait && !x.isLoop() {
+		position, isMember := x.positions[t.Namespace]
+		mustWait = isMember && (x.held[position] != nil || !s.cellAdmits(x, position))
+	}
+	if mustWait {
+		s.withhold(x, t)
+		s.steps.changed(x, s.Clock)
+		return true
+	}
+	t.link().phase = admitted
+	x.admitted++
+	return false
+}
+
+// withhold puts a queued message that waits nowhere else at its gate.
+func (s *State) withhold(x *stepRecord, t *TaskRecord) {
+	t.link().phase, t.awaiting = withheld, true
+	s.countAwaiting(t, 1)
+	gate := x.gateOf(t)
+	if x.held[gate] == nil {
+		x.held[gate] = &heap.Heap[heldMessage]{}
+	}
+	heap.Push(x.held[gate], heldMessage{t})
+}
+
+// leaveGate is the part of stopWaiting for a withheld message.
+func (x *stepRecord) leaveGate(t *TaskRecord) {
+	gate := x.gateOf(t)
+	heap.Remove(x.held[gate], heldMessage{t})
+	if len(*x.held[gate]) == 0 {
+		delete(x.held, gate)
+	}
+	t.link().phase = admitted
+	x.admitted++
+}
+
+// admit queues a withheld message behind all other tasks.
+func (s *State) admit(t *TaskRecord) {
+	s.spend(stepping, t)
+	s.stopWaiting(t)
+	s.renew(t)
+	s.touch(t)
+	s.enqueue(t)
+}
+
+// cellAdmits reports whether a message of a plain step can enter the line of a member.
+func (s *State) cellAdmits(x *stepRecord, position int) bool {
+	cell := s.tasks[x.cellID(0, position)]
+	if s.steps.of(cell) != x {
+		return x.sealed || x.members[position]&cellExpected == 0
+	}
+	n := s.namespaces.get(cell.Home()) // nil for a transaction, which can leave its lines
+	return cell.Blocked() || n != nil && n.has(cell)
+}
+
+// admitBehindCells admits a portion of the messages of a plain step.
+func (s *State) admitBehindCells(x *stepRecord) {
+	for _, position := range x.gates {
+		for x.held[position] != nil && s.mayDo(stepping) && s.cellAdmits(x, position) {
+			s.admit(x.firstHeld(position))
+		}
+	}
+}
+
+// seal ends the wait for cells that the client has not submitted.
+func (x *stepRecord) seal() {
+	x.sealed = true
+	x.checkAllGates()
+}
+
+func (x *stepRecord) checkAllGates() {
+	for gate := range x.held { // sorted below
+		x.gates = append(x.gates, gate)
+	}
+	slices.Sort(x.gates)
+}
+
+// maxUrgentCells is the number of live cells up to which a step with withheld messages can add
+// cells to a full account of memory.
+const maxUrgentCells = 64
+
+// needsCell reports whether only further cells can free the memory that a step's messages take.
+func (l *stepStore) needsCell(id string) bool {
+	x := l.open[id]
+	return x != nil && len(x.held) > 0 && x.cells < maxUrgentCells
+}
+
+// admitWave admits a portion of the messages in the current wave of a loop.
+func (s *State) admitWave(x *stepRecord) {
+	for x.admitted < maxAdmitted && s.mayDo(stepping) {
+		t := x.firstHeld(loopGate)
+		if t == nil || t.link().wave > x.wave {
+			return
+		}
+		if x.resumed != 0 { // the message or its sender can be older than the resumption
+			s.changeDemand(t, func() { s.reviseMessage(x, t) })
+		}
+		s.admit(t)
+	}
+}
+
+// withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
+func (s *State) withholdAgain(x *stepRecord, name string) {
+	n := s.namespaces.get(name)
+	if n == nil {
+		return
+	}
+	later := slices.DeleteFunc(slices.Clone(n.tasks), func(t *TaskRecord) bool {
+		return s.steps.of(t) != x || t.isCell() || t.Namespace != name
+	})
+	if len(later) > 0 && n.running > 0 {
+		s.revokeNamespace(n)
+	}
+	n.delayed++ // keeps the record while its line is empty
+	for _, t := range slices.Backward(later) {
+		if t.State == Running {
+			s.revokeTransaction(t)
+		}
+		if t.State.Final() {
+			continue
+		}
+		s.spend(stepping, t)
+		s.dequeue(t)
+		t.dropResumable()
+		t.NotBefore = 0
+		x.admitted--
+		s.withhold(x, t)
+		s.touch(t)
+	}
+	n.delayed--
+	s.removeIfUnused(n)
+}
+
+// describeWithheld returns the text of WaitsFor for a withheld message.
+func (s *State) describeWithheld(t *TaskRecord) string {
+	switch x := s.steps.of(t); {
+	case x.needsRepair():
+		return "the repair of loop " + x.id
+	case x.isLoop():
+		return "the earlier tasks of its round in loop " + x.id
+	default:
+		return "the cell of step " + x.id + " in its namespace"
+	}
+}

@@ -1,0 +1,139 @@
+package scheduler
+
+import "slices"
+
+// StepInfo describes a step. The caller must not change its lists.
+type StepInfo struct {
+	ID            string
+	Group         []string
+	Task          *Submit // the cell of a loop
+	Began, Active int64   // log times
+	Cells         int     // live ones, like Messages
+	Messages      int
+	Alone, Undone bool // with Alone, the first cell has the ID of the step
+
+	// These fields describe a loop.
+	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
+	Rounds, Done     uint64
+	Stopping, Agreed bool
+	Failures         uint64 // failed and cancelled tasks
+	Refusal          string // the reason why its next cell cannot be created, or empty
+}
+
+// StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
+type StepDetails struct {
+	StepInfo
+	CellIDs   []string      // in a loop, of the newest round
+	Succeeded []int         // the cell of a plain step has succeeded
+	Overtaken []int         // a message has succeeded, but not the cell
+	Changed   []int         // an undo must restore the namespace
+	Reset     []int         // it was set, restored or removed after the step had changed it
+	Obstacles []string      // by position: the reason against an undo, or empty
+	Failed    []*TaskRecord // the first failed and cancelled tasks of a loop
+}
+
+// maxListedFailures is the greatest length of StepDetails.Failed.
+const maxListedFailures = 100
+
+// StepInfo returns a step, or nil if there is none that the token sees. A nil token sees all.
+func (s *State) StepInfo(id string, token *Token) *StepInfo {
+	x := s.steps.find(id)
+	if x == nil || !token.seesStep(x) {
+		return nil
+	}
+	return s.describeStep(x)
+}
+
+func (s *State) describeStep(x *stepRecord) *StepInfo {
+	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
+		Cells: x.cells, Messages: x.live - x.cells, Alone: x.alone, Undone: x.undone,
+		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
+		Failures: x.failed, Refusal: x.refusal}
+}
+
+// loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
+// that one resumption finds all failures.
+func (s *State) loopState(x *stepRecord) TaskState {
+	switch {
+	case !x.isLoop():
+		return 0
+	case x.undone || x.ending:
+		return Cancelled
+	case x.hasSucceeded():
+		return Succeeded
+	case x.isStopped():
+		return Cancelled
+	case !x.needsRepair() || x.resumeFrom != 0, x.lacksCells() && x.refusal == "":
+		return Running
+	}
+	canRun := func(e liveEntry) bool { return s.steps.of(e.task) == x && !e.task.awaiting && !e.task.Blocked() }
+	if x.admitted > 0 && slices.ContainsFunc(s.live.entries, canRun) {
+		return Running
+	}
+	return Failed
+}
+
+// StepDetails is like StepInfo, but reads records for each namespace.
+func (s *State) StepDetails(id string, token *Token) *StepDetails {
+	x := s.steps.find(id)
+	if x == nil || !token.seesStep(x) {
+		return nil
+	}
+	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded)}
+	for i, flags := range x.members {
+		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
+		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
+		if flags&(cellOvertaken|cellSucceeded) == cellOvertaken {
+			v.Overtaken = append(v.Overtaken, i)
+		}
+		if flags&memberChanged != 0 && s.namespaces.getOrEmpty(x.group[i]).Exists() {
+			v.Changed = append(v.Changed, i)
+		}
+		if s.namespaces.wasReset(x, i) {
+			v.Reset = append(v.Reset, i)
+		}
+	}
+	if x.failed > 0 {
+		v.Failed = s.failedInStep(x, 0, maxListedFailures)
+	}
+	return v
+}
+
+// Loops returns the running, failed and recently stopped loops that a token sees, the oldest first.
+func (s *State) Loops(token *Token) (list []*StepInfo) {
+	for _, x := range s.steps.loops {
+		if !x.undone && token.seesStep(x) {
+			list = append(list, s.describeStep(x))
+		}
+	}
+	return list
+}
+
+// StepsIn reports whether the line of a namespace has a cell of a plain step, and returns the loops
+// with this member that are in the middle of a round.
+func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
+	line := s.namespaces.getOrEmpty(namespace).tasks
+	hasCell = slices.ContainsFunc(line[:min(len(line), examinedLine)], func(t *TaskRecord) bool {
+		return t.isCell() && !t.link().inLoop
+	})
+	for _, x := range s.steps.loops {
+		if _, isMember := x.positions[namespace]; isMember && x.round > x.done && !x.undone {
+			loops = append(loops, x.id)
+		}
+	}
+	return hasCell, loops
+}
+
+// RoundOf returns the round of a live task from 1, the group of its step, and the position of its
+// namespace there or -1. The round is 0 if the task has no step.
+func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []string) {
+	x := s.steps.of(t)
+	if x == nil {
+		return 0, -1, nil
+	}
+	position, isMember := x.positions[t.Namespace]
+	if !isMember {
+		position = -1
+	}
+	return max(x.round, 1), position, x.group
+}

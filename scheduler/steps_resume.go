@@ -1,0 +1,85 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A message has the program of its sender, and its own options. A plain retry would therefore fail
+// for ever if the receiver has a bug, or needs more memory. So a resumption gives the failed
+// messages the program and the options of its command. It tries each task once. A task that cannot
+// run again stays failed, and the client reports it.
+
+// failuresPerScan is the number of failed tasks that a step reads at once.
+const failuresPerScan = 16
+
+func (x *stepRecord) beginResume(order uint64) { x.resumed, x.resumeFrom = order, 1 }
+
+// resumeTasks lets a portion of the failed tasks run again.
+func (s *State) resumeTasks(x *stepRecord) {
+	actor := s.access.actor
+	s.access.actor = x.by // any command can continue the resumption
+	defer func() { s.access.actor = actor }()
+	for x.resumeFrom != 0 && s.mayDo(stepping) {
+		list := s.failedInStep(x, x.resumeFrom, failuresPerScan)
+		x.resumeFrom = 0
+		for _, t := range list {
+			if t.link().sent > x.resumed {
+				break
+			}
+			x.resumeFrom = t.link().sent + 1
+			s.spend(stepping, t)
+			s.resumeFailed(x, t)
+		}
+	}
+}
+
+func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
+	switch {
+	case t.isCell() && !x.isLoop(): // the client replaces it
+	case t.isCell() && !s.HasCheckpoint(t.ID):
+		cell, r := s.cellOf(x, int(t.link().sender))
+		if r.Code != OK {
+			x.refusal, x.refused = r.Detail, true
+			return
+		}
+		s.forgetFinished(t)
+		x.failed--
+		s.createTask(cell, nil, x.by)
+	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
+		s.retention.removeRetained(t)
+		s.reviseMessage(x, t)
+		s.revive(t, "")
+	}
+}
+
+// reviseMessage gives a task the program of its step, and those options that the step states.
+func (s *State) reviseMessage(x *stepRecord, t *TaskRecord) {
+	from, o := x.task, t.Options
+	if t.Namespace != "" {
+		t.Timeout = max(from.Timeout, t.Timeout)
+		t.Retries = max(from.Retries, t.Retries)
+		o.Requires = cmp.Or(from.Options.Requires, o.Requires)
+	}
+	hasCodeOfStep := o.hasProgram() && (o.sentFrom == "" || s.DeploymentOf(o.sentFrom) == nil)
+	if !hasCodeOfStep || !from.Options.hasProgram() {
+		return
+	}
+	attached := *from.Options.Attached
+	attached.Input, attached.PlainInput = o.Attached.Input, o.Attached.PlainInput
+	s.blobs.hold(&attached)
+	s.blobs.release(o.Attached, s.Clock)
+	o.Attached = &attached
+
+	o.Needs = slices.DeleteFunc(slices.Clone(o.Needs), belongsToCode)
+	for _, need := range s.withProgram(from, nil).Options.Needs {
+		if belongsToCode(need) {
+			o.Needs = append(o.Needs, need)
+		}
+	}
+	slices.Sort(o.Needs)
+	if t.By != x.by { // the code must not get the rights of another token, which has chosen the arguments
+		t.By = x.by
+		o.outsiders |= outsiderChose
+	}
+}

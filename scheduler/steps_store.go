@@ -1,0 +1,371 @@
+package scheduler
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
+)
+
+// The records of steps.
+const (
+	stepGroupPrefix  = "Sg/" // + ID: the group and the task
+	openStepPrefix   = "So/" // + ID: the progress of an open step
+	closedStepPrefix = "Sd/" // + ID: the progress of a closed step
+	stepExpiryPrefix = "Se/" // + class, time, ID: the bytes of a closed step
+	stepTotalsKey    = "St/" // closedSteps of each class, while there is a closed step
+)
+
+// Closed plain steps and closed loops are two classes, so that many steps displace no loop. The
+// command of a forgotten loop would run all its rounds again.
+const (
+	plainClass = iota
+	loopClass
+	stepClasses
+)
+
+// Limits of closed steps, and the figures of open ones in the account of memory.
+const (
+	maxClosedStepBytes = 256 << 20 // of each class
+	closedStepOverhead = 256       // bytes that each counts besides its records
+	maxExpiredSteps    = 64        // of each class in one log entry
+	stepMemory         = 1 << 10
+)
+
+// closedSteps has the totals of a class.
+type closedSteps struct {
+	bytes uint64
+	next  int64 // none expires earlier; 0 if bytes is
+}
+
+// stepStore holds the open steps, and keeps the closed ones on disk.
+type stepStore struct {
+	rec     Records
+	open    map[string]*stepRecord
+	loops   []*stepRecord // the open loops by their serial
+	byWake  heap.Heap[wakingStep]
+	closed  [stepClasses]closedSteps
+	memory  uint64
+	pending []*stepRecord // for advanceStep
+	dirty   []*stepRecord
+}
+
+type wakingStep struct{ step *stepRecord }
+
+func (w wakingStep) Before(o wakingStep) bool {
+	return cmp.Or(cmp.Compare(w.step.wake, o.step.wake), compareSerials(w.step, o.step)) < 0
+}
+
+func (w wakingStep) Position() *heap.Position { return &w.step.wakeIndex }
+
+func compareSerials(a, b *stepRecord) int { return compare(a.serial, b.serial) }
+
+// find returns an open step, a copy of a closed one, or nil. It panics if a record is damaged.
+func (l *stepStore) find(id string) *stepRecord {
+	if x := l.open[id]; x != nil {
+		return x
+	}
+	b := l.rec.Get(closedStepPrefix + id)
+	if b == nil {
+		return nil
+	}
+	x, err := l.decode(b)
+	if err != nil {
+		panic("scheduler: step record: " + err.Error())
+	}
+	return x
+}
+
+// all returns the open steps, the oldest first.
+func (l *stepStore) all() (list []*stepRecord) {
+	for _, x := range l.open { // sorted below
+		list = append(list, x)
+	}
+	slices.SortFunc(list, compareSerials)
+	return list
+}
+
+// add puts a step without live tasks into memory.
+func (l *stepStore) add(x *stepRecord) {
+	l.open[x.id] = x
+	x.inWave, x.held = map[uint64]int{}, map[int]*heap.Heap[heldMessage]{}
+	x.expected = len(x.positionsWith(cellExpected))
+	l.index(x)
+	l.setWake(x, x.wake)
+	if x.isLoop() {
+		at, _ := slices.BinarySearchFunc(l.loops, x, compareSerials)
+		l.loops = slices.Insert(l.loops, at, x)
+	}
+}
+
+// index follows a change of the group or the task.
+func (l *stepStore) index(x *stepRecord) {
+	x.positions = make(map[string]int, len(x.group))
+	for i, name := range x.group {
+		x.positions[name] = i
+	}
+	size := stepMemory + textMemory(x.id) + listMemory(x.group) + len(x.group)*elementMemory
+	if x.task != nil {
+		size += allocated(len(x.task.Body)) + x.task.Options.footprint()
+	}
+	l.memory += uint64(size) - x.counted
+	x.counted = uint64(size)
+}
+
+// define stores the group and the task of an open step.
+func (l *stepStore) define(x *stepRecord) {
+	l.index(x)
+	l.rec.Put(stepGroupPrefix+x.id, appendStepTask(appendStrings([]byte{recordVersion}, x.group), x.task))
+}
+
+// changed marks an open step for advanceStep and for Settle.
+func (l *stepStore) changed(x *stepRecord, now int64) {
+	x.active = now
+	if !x.pending {
+		x.pending = true
+		l.pending = append(l.pending, x)
+	}
+	if !x.dirty {
+		x.dirty = true
+		l.dirty = append(l.dirty, x)
+	}
+}
+
+func (l *stepStore) setWake(x *stepRecord, at int64) {
+	x.wake = at
+	heap.Update(&l.byWake, wakingStep{x}, at != 0)
+}
+
+// reopen is changed for any result of find.
+func (l *stepStore) reopen(x *stepRecord, now int64) {
+	if l.open[x.id] == nil {
+		l.removeClosed(x.expiryKey())
+		x.wake = 0
+		l.add(x)
+	}
+	l.changed(x, now)
+}
+
+// unload takes an open step without live tasks out of memory.
+func (l *stepStore) unload(x *stepRecord) {
+	delete(l.open, x.id)
+	if x.isLoop() {
+		l.loops = slices.DeleteFunc(l.loops, func(y *stepRecord) bool { return y == x })
+	}
+	l.setWake(x, 0)
+	l.memory -= x.counted
+	l.rec.Delete(openStepPrefix + x.id)
+}
+
+// remove forgets an open step without live tasks.
+func (l *stepStore) remove(x *stepRecord) {
+	l.unload(x)
+	l.rec.Delete(stepGroupPrefix + x.id)
+}
+
+// close moves a step to the disk.
+func (l *stepStore) close(x *stepRecord, now int64) {
+	l.unload(x)
+	x.wake = now + Retention
+	if x.isLoop() {
+		x.wake = now + MaxKeep
+	}
+	b := x.record()
+	size := uint64(closedStepOverhead + len(b) + len(l.rec.Get(stepGroupPrefix+x.id)))
+	l.rec.Put(closedStepPrefix+x.id, b)
+	l.rec.Put(x.expiryKey(), wire.AppendUint([]byte{recordVersion}, size))
+	total := &l.closed[x.class()]
+	total.bytes += size
+	total.next = cmp.Or(total.next, x.wake)
+	l.storeTotals()
+}
+
+func (x *stepRecord) class() byte {
+	if x.isLoop() {
+		return loopClass
+	}
+	return plainClass
+}
+
+func (x *stepRecord) expiryKey() string {
+	return string(binary.BigEndian.AppendUint64(append([]byte(stepExpiryPrefix), x.class()), uint64(x.wake))) + x.id
+}
+
+func splitStepExpiry(key string) (class byte, at int64, id string) {
+	key = key[len(stepExpiryPrefix):]
+	return key[0], int64(binary.BigEndian.Uint64([]byte(key[1:9]))), key[9:]
+}
+
+// removeClosed removes the records that close has written, and returns the ID of their step.
+func (l *stepStore) removeClosed(expiryKey string) string {
+	class, _, id := splitStepExpiry(expiryKey)
+	total := &l.closed[class]
+	total.bytes -= wire.NewReader(l.rec.Get(expiryKey)[1:]).Uint()
+	if total.bytes == 0 {
+		total.next = 0
+	}
+	l.rec.Delete(expiryKey)
+	l.rec.Delete(closedStepPrefix + id)
+	l.storeTotals()
+	return id
+}
+
+// expire forgets some closed steps whose time is over, or the oldest ones of a class that is too large.
+func (l *stepStore) expire(now int64) {
+	for class := range byte(stepClasses) {
+		total := &l.closed[class]
+		isCrowded := total.bytes > maxClosedStepBytes
+		if total.bytes == 0 || total.next > now && !isCrowded {
+			continue
+		}
+		var keys []string
+		l.rec.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
+			_, total.next, _ = splitStepExpiry(key)
+			if len(keys) == maxExpiredSteps || total.next > now && !isCrowded {
+				return false
+			}
+			keys = append(keys, key)
+			return true
+		})
+		for _, key := range keys {
+			l.rec.Delete(stepGroupPrefix + l.removeClosed(key))
+		}
+		l.storeTotals()
+	}
+}
+
+// eachDeadline calls next with the log times at which steps need an entry.
+func (l *stepStore) eachDeadline(next func(int64)) {
+	if len(l.byWake) > 0 {
+		next(l.byWake[0].step.wake)
+	}
+	for _, total := range l.closed {
+		if total.bytes > 0 {
+			next(total.next + 60*second) // so that one entry serves many steps
+		}
+	}
+}
+
+func (l *stepStore) storeTotals() {
+	if l.closed == [stepClasses]closedSteps{} {
+		l.rec.Delete(stepTotalsKey)
+		return
+	}
+	b := []byte{recordVersion}
+	for _, total := range l.closed {
+		b = wire.AppendInt(wire.AppendUint(b, total.bytes), total.next)
+	}
+	l.rec.Put(stepTotalsKey, b)
+}
+
+func (l *stepStore) loadTotals(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return &VersionError{"record of closed steps", v, recordVersion}
+	}
+	for i := range l.closed {
+		l.closed[i] = closedSteps{bytes: r.Uint(), next: r.Int()}
+	}
+	return r.Done()
+}
+
+func (l *stepStore) settle() {
+	for _, x := range l.dirty {
+		x.dirty = false
+		if l.open[x.id] == x {
+			l.rec.Put(openStepPrefix+x.id, x.record())
+		}
+	}
+	l.dirty = emptied(l.dirty)
+}
+
+func (l *stepStore) load(b []byte) error {
+	x, err := l.decode(b)
+	if err == nil {
+		l.add(x)
+	}
+	return err
+}
+
+// numbers and flags return fields in the order of the record.
+func (p *stepProgress) numbers() []*uint64 {
+	return []*uint64{&p.serial, &p.lastChange, &p.resumed, &p.resumeFrom, &p.rounds, &p.round, &p.done, &p.created, &p.wave, &p.failed}
+}
+
+func (p *stepProgress) flags() []*bool {
+	return []*bool{&p.alone, &p.watched, &p.sealed, &p.holds, &p.ending, &p.undone, &p.stopping, &p.agreed, &p.refused}
+}
+
+func (x *stepRecord) record() []byte {
+	b := wire.AppendString([]byte{recordVersion}, x.id)
+	b = wire.AppendString(wire.AppendString(b, x.by), x.refusal)
+	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, x.began), x.active), x.wake)
+	for _, n := range x.numbers() {
+		b = wire.AppendUint(b, *n)
+	}
+	for _, flag := range x.flags() {
+		b = wire.AppendBool(b, *flag)
+	}
+	return wire.AppendBytes(b, x.members)
+}
+
+// decode reads the result of record, and the record of that step's group.
+func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"step record", v, recordVersion}
+	}
+	x = &stepRecord{id: r.String()}
+	x.by, x.refusal = r.String(), r.String()
+	x.began, x.active, x.wake = r.Int(), r.Int(), r.Int()
+	for _, n := range x.numbers() {
+		*n = r.Uint()
+	}
+	for _, flag := range x.flags() {
+		*flag = r.Bool()
+	}
+	x.members = bytes.Clone(r.Bytes())
+
+	definition := wire.NewReader(l.rec.Get(stepGroupPrefix + x.id))
+	version := definition.Byte()
+	x.group = readStrings(definition)
+	if x.task, err = readStepTask(definition); err != nil {
+		return nil, err
+	}
+	x.task = x.task.asStepTask()
+	if version != recordVersion || len(x.group) != len(x.members) {
+		return nil, wire.ErrCorrupt
+	}
+	return x, cmp.Or(r.Done(), definition.Done())
+}
+
+// asStepTask returns a copy of the code and the options of a submission, which can be nil. The
+// copy always has Options.
+func (c *Submit) asStepTask() *Submit {
+	if c == nil {
+		return nil
+	}
+	return &Submit{Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout, Retries: c.Retries, Priority: c.Priority,
+		Options: cmp.Or(c.Options, &TaskOptions{}).clone()}
+}
+
+// appendStepTask encodes a submission without an extension, or nil.
+func appendStepTask(b []byte, c *Submit) []byte {
+	b = wire.AppendBool(b, c != nil)
+	if c == nil {
+		return b
+	}
+	plain := Submit{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body,
+		Timeout: c.Timeout, Retries: c.Retries, Priority: c.Priority, Delay: c.Delay, Options: c.Options}
+	return plain.AppendTo(b)
+}
+
+func readStepTask(r *wire.Reader) (c *Submit, err error) {
+	if r.Bool() {
+		c, err = decodeSubmitOf(r, cmdSubmit, cmdSubmitWith)
+	}
+	return c, err
+}

@@ -1,0 +1,293 @@
+package scheduler
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
+)
+
+// stepLink makes a task a cell or a message of a step. The step of a live task is always open.
+type stepLink struct {
+	id      string
+	serial  uint64
+	wave    uint64 // 0 for a cell, and one more than its sender's for a message
+	sender  uint64 // position of the last member on its way; the own position of a cell
+	sent    uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
+	phase   linkPhase
+	inLoop  bool
+	watched bool // it has ended as a message for which a client has waited
+
+	heldIndex heap.Position
+}
+
+// linkPhase is the progress of a live task on its way into a line.
+type linkPhase byte
+
+const (
+	arriving linkPhase = iota // it is new, or waits for its dependencies
+	withheld                  // it is in stepRecord.held
+	admitted                  // its step does not keep it from running
+)
+
+func (k *stepLink) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendString(b, k.id), k.serial)
+	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.wave), k.sender), k.sent)
+	return wire.AppendBool(wire.AppendBool(append(b, byte(k.phase)), k.inLoop), k.watched)
+}
+
+func readStepLink(r *wire.Reader) *stepLink {
+	return &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
+		phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
+}
+
+// link returns nil unless the task, which can be nil, belongs to a step.
+func (t *TaskRecord) link() *stepLink {
+	if t == nil || t.Options == nil {
+		return nil
+	}
+	return t.Options.step
+}
+
+func (t *TaskRecord) isCell() bool                 { return t.link() != nil && t.link().wave == 0 }
+func (t *TaskRecord) isWithheld() bool             { return t.link() != nil && t.link().phase == withheld }
+func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t.link().id != id }
+
+// hasFailedInStep reports whether a finished task leaves its step incomplete.
+func (t *TaskRecord) hasFailedInStep() bool {
+	hasFailed := t.State == Failed || t.State == Cancelled
+	return hasFailed && t.link() != nil && !t.tie().replied
+}
+
+// stallsLoop reports whether a loop waits for the repair of a finished task. Such a task stays.
+func (t *TaskRecord) stallsLoop() bool { return t.hasFailedInStep() && t.link().inLoop }
+
+// of returns the step of a live task, or nil.
+func (l *stepStore) of(t *TaskRecord) *stepRecord {
+	if t.link() == nil {
+		return nil
+	}
+	return l.open[t.link().id]
+}
+
+// failuresOfStep begins the keys of the records with the IDs of a step's failed and cancelled tasks.
+func failuresOfStep(serial uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte("gs/"), serial))
+}
+
+func stepFailureKey(serial, sent uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(failuresOfStep(serial)), sent))
+}
+
+// failedInStep returns at most limit failed tasks of a step, in the order of stepLink.sent.
+func (s *State) failedInStep(x *stepRecord, from uint64, limit int) (list []*TaskRecord) {
+	var ids []string
+	s.rec.Scan(failuresOfStep(x.serial), stepFailureKey(x.serial, from), func(_ string, b []byte) bool {
+		ids = append(ids, string(b[1:]))
+		return len(ids) < limit
+	})
+	for _, id := range ids {
+		list = append(list, s.Task(id))
+	}
+	return list
+}
+
+// cellAllowed checks a client's submission that names a step.
+func (s *State) cellAllowed(c *Submit) Result {
+	if c.Step == "" {
+		return Result{Code: OK}
+	}
+	x := s.steps.find(c.Step)
+	if x == nil {
+		return refuse(NotFound, "there is no step %.200s", c.Step)
+	}
+	position, isMember := x.positions[c.Namespace]
+	if x.positions == nil { // the step is closed
+		position = slices.Index(x.group, c.Namespace)
+		isMember = position >= 0
+	}
+	isOrdinary := c.Kind == Run && c.Options.fingerprint() == nil
+	switch {
+	case x.undone:
+		return refuse(Conflict, "step %s was undone", x.id)
+	case x.isLoop() || !isMember || !isOrdinary || c.ID != x.cellID(0, position):
+		return refuse(Invalid, "task %.200s is not a cell of step %s", c.ID, x.id)
+	}
+	return Result{Code: OK}
+}
+
+// linkToStep gives a new task its step, if it has one. parent can be nil.
+func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
+	switch {
+	case parent == nil && c.Step != "" && !c.scheduled:
+		x := s.steps.find(c.Step)
+		s.steps.reopen(x, s.Clock)
+		x.sealed = false
+		t.options().step = x.newLink(0, uint64(x.positions[t.Namespace]), s.Order+1)
+	case parent.link() != nil && t.Origin() != "":
+		x := s.steps.of(parent)
+		t.Options.step = x.linkFrom(parent, s.Order+1)
+		if x.isLoop() {
+			x.lendOptions(t)
+		}
+	}
+}
+
+func (x *stepRecord) newLink(wave, sender, sent uint64) *stepLink {
+	return &stepLink{id: x.id, serial: x.serial, wave: wave, sender: sender, sent: sent, inLoop: x.isLoop()}
+}
+
+// linkFrom returns the link for a message of one of the step's tasks.
+func (x *stepRecord) linkFrom(parent *TaskRecord, sent uint64) *stepLink {
+	sender := parent.link().sender
+	if position, isMember := x.positions[parent.Namespace]; isMember {
+		sender = uint64(position)
+	}
+	return x.newLink(parent.link().wave+1, sender, sent)
+}
+
+// linkReply makes a waiting reply a message of its request's open step. reply can be nil.
+func (s *State) linkReply(reply, request *TaskRecord) {
+	x := s.steps.of(request)
+	if x == nil || reply == nil || reply.link() != nil {
+		return
+	}
+	s.Order++
+	reply.Options.step = x.linkFrom(request, s.Order)
+	x.count(reply, 1)
+	if x.isLoop() {
+		s.changeDemand(reply, func() { x.lendOptions(reply) })
+	}
+	s.touch(reply)
+}
+
+// changeDemand lets a function change the needs and resources of a task that waits for others.
+func (s *State) changeDemand(t *TaskRecord, change func()) {
+	s.countAwaiting(t, -1)
+	s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
+	change()
+	s.updateRequest(t)
+	s.updateBars(t)
+	s.countAwaiting(t, 1)
+}
+
+// count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
+func (x *stepRecord) count(t *TaskRecord, by int) {
+	k := t.link()
+	x.live += by
+	if k.wave == 0 {
+		x.cells += by
+	}
+	if k.phase == admitted {
+		x.admitted += by
+	}
+	x.inWave[k.wave] += by
+	if x.inWave[k.wave] == 0 {
+		delete(x.inWave, k.wave)
+	}
+}
+
+// stepAllowsRetry checks that the step of a finished task still wants it.
+func (s *State) stepAllowsRetry(t *TaskRecord) Result {
+	if x := s.steps.of(t); x != nil && x.ending {
+		return refuse(Conflict, "step %s was undone or removed, so task %s must not run", x.id, t.ID)
+	}
+	return Result{Code: OK}
+}
+
+// rejoinStep opens the step of a failed task that runs again. If that step has expired, the task has none.
+func (s *State) rejoinStep(t *TaskRecord) {
+	k := t.link()
+	if k == nil {
+		return
+	}
+	x := s.steps.find(k.id)
+	if x == nil || x.serial != k.serial {
+		t.Options.step = nil
+		return
+	}
+	s.steps.reopen(x, s.Clock)
+	if x.isLoop() {
+		x.failed--
+	}
+}
+
+// enterStep counts a task that becomes live.
+func (s *State) enterStep(t *TaskRecord) {
+	x := s.steps.of(t)
+	if x == nil {
+		return
+	}
+	x.count(t, 1)
+	if t.isCell() {
+		x.expect(int(t.link().sender), false)
+	}
+	s.stepEvent(t)
+}
+
+// stepEvent lets the step of a task look at it again, if there is a step.
+func (s *State) stepEvent(t *TaskRecord) {
+	x := s.steps.of(t)
+	if x == nil {
+		return
+	}
+	if t.isCell() && !x.isLoop() {
+		x.gates = append(x.gates, int(t.link().sender))
+	}
+	s.steps.changed(x, s.Clock)
+}
+
+// leaveStep counts a task that has just become final.
+func (s *State) leaveStep(t *TaskRecord) {
+	x, k := s.steps.of(t), t.link()
+	if x == nil {
+		return
+	}
+	x.count(t, -1)
+	k.phase, k.watched = arriving, x.watched && !t.isCell()
+	s.stepEvent(t)
+	position, isMember := x.positions[t.Namespace]
+	switch {
+	case t.stallsLoop():
+		x.failed++
+		x.stalled = append(x.stalled, t.Namespace)
+	case t.isSpentMessage():
+		t.Options.Keep = MinKeep
+	case x.isLoop() || !isMember || t.State != Succeeded:
+	case t.isCell():
+		x.members[position] |= cellSucceeded
+	case x.members[position]&cellSucceeded == 0 && s.tasks[x.cellID(0, position)] == nil:
+		x.members[position] |= cellOvertaken
+	}
+}
+
+// isSpentMessage reports whether a finished task is a message of a loop that no user will ask for.
+// A chosen ID must stay taken.
+func (t *TaskRecord) isSpentMessage() bool {
+	k := t.link()
+	if k == nil || !k.inLoop || k.wave == 0 || t.hasFailedInStep() {
+		return false
+	}
+	return t.Job == "" && strings.Contains(t.ID, "/") && t.timing().Keep <= MinKeep
+}
+
+// storeFinished keeps a task that has just become final. The messages of a loop would displace all
+// other tasks, so they stay only while another task needs their result.
+func (s *State) storeFinished(t *TaskRecord) {
+	if t.isSpentMessage() && s.dependencies.count[t.ID] == 0 && t.Options.tie == nil {
+		s.blobs.chunks.unpin(t.LargeResult)
+		s.retention.releaseFinished(t, s.moment())
+		return
+	}
+	rec := s.encoder.record(t)
+	s.rec.Put("t/"+t.ID, rec)
+	s.retention.retainTask(t, t.retainedBytes(len(rec)), s.moment())
+}
+
+// forgetFinished removes a finished task.
+func (s *State) forgetFinished(t *TaskRecord) {
+	s.retention.removeRetained(t)
+	s.retention.releaseFinished(t, s.moment())
+}

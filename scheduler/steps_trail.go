@@ -1,0 +1,309 @@
+package scheduler
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+)
+
+// The history of a namespace cannot undo a step: twelve messages to one receiver make twelve
+// versions, and it keeps ten. So a namespace has a trail of the last steps that have changed it. For
+// each step it saves the items as they were before that step first changed them. An undo takes the
+// newest step off the trail, and the step before becomes the newest.
+//
+// Any other change empties the trail, because an undo would lose that work. A set, restore or
+// removal even deletes the trail's record, by which a repeated step knows that its effect is gone.
+const (
+	trailPrefix = "Sn/" // + namespace: the trail
+	savedPrefix = "Su/" // + namespace, "/", serial: the saved items by key, in the format of undo
+
+	maxTrailSteps = 8
+)
+
+// UndoBody returns the Body of a Restore task that takes back a step after UndoStep.
+func UndoBody(step string) []byte { return wire.AppendString(RestoreBody(0), step) }
+
+// undoneStep returns the argument of UndoBody, or "" for any other task.
+func (t *TaskRecord) undoneStep(level uint64) string {
+	if level < recordedSteps || t.Kind != Restore {
+		return ""
+	}
+	r := wire.NewReader(t.Body)
+	if r.Uint() != 0 {
+		return ""
+	}
+	return r.String()
+}
+
+type trail struct {
+	namespace string
+	since     uint64      // counters.Order at the creation of the record
+	steps     []trailStep // the oldest first
+}
+
+type trailStep struct {
+	serial   uint64
+	base     uint64 // version before the step
+	inChunks uint64 // bytes of its saved values in chunks
+	complete bool   // false: the items were too large, and none are saved
+}
+
+// newest returns the last step of the trail, or the zero value.
+func (l *trail) newest() trailStep {
+	if len(l.steps) == 0 {
+		return trailStep{}
+	}
+	return l.steps[len(l.steps)-1]
+}
+
+func (l *trail) savedKey(serial uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(savedPrefix+l.namespace+"/"), serial))
+}
+
+func decodeTrail(b []byte) (*trail, error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"record of a namespace's steps", v, recordVersion}
+	}
+	l := &trail{namespace: r.String(), since: r.Uint()}
+	for range r.Count() {
+		l.steps = append(l.steps, trailStep{serial: r.Uint(), base: r.Uint(), inChunks: r.Uint(), complete: r.Bool()})
+	}
+	return l, r.Done()
+}
+
+func (d *namespaceStore) putTrail(n *NamespaceRecord, l *trail) {
+	b := wire.AppendUint(wire.AppendString([]byte{recordVersion}, n.Name), l.since)
+	b = wire.AppendUint(b, uint64(len(l.steps)))
+	for _, x := range l.steps {
+		b = wire.AppendUint(wire.AppendUint(b, x.serial), x.base)
+		b = wire.AppendBool(wire.AppendUint(b, x.inChunks), x.complete)
+	}
+	d.rec.Put(trailPrefix+n.Name, b)
+	n.hasTrail = true
+}
+
+func (d *namespaceStore) loadTrail(b []byte) error {
+	l, err := decodeTrail(b)
+	if err != nil {
+		return err
+	}
+	n := d.get(l.namespace)
+	if n == nil {
+		return wire.ErrCorrupt
+	}
+	n.hasTrail = true
+	return nil
+}
+
+// trailOf returns a copy of the trail, which is empty if there is no record. It panics if that is damaged.
+func (d *namespaceStore) trailOf(n *NamespaceRecord) *trail {
+	if !n.hasTrail {
+		return &trail{namespace: n.Name}
+	}
+	l, err := decodeTrail(d.rec.Get(trailPrefix + n.Name))
+	if err != nil {
+		panic("scheduler: trail record: " + err.Error())
+	}
+	return l
+}
+
+// cutTrail removes a range of steps with their saved items. The caller stores the trail.
+func (d *namespaceStore) cutTrail(l *trail, from, to int) {
+	for _, x := range l.steps[from:to] {
+		if x.inChunks > 0 {
+			d.unpinPrevious(mustUndo(d.rec.Get(l.savedKey(x.serial))))
+		}
+		d.rec.Delete(l.savedKey(x.serial))
+	}
+	l.steps = slices.Delete(l.steps, from, to)
+}
+
+func (d *namespaceStore) removeTrail(n *NamespaceRecord) {
+	if !n.hasTrail {
+		return
+	}
+	l := d.trailOf(n)
+	d.cutTrail(l, 0, len(l.steps))
+	d.rec.Delete(trailPrefix + n.Name)
+	n.hasTrail = false
+}
+
+// followChange updates the trail before a task changes a namespace.
+func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
+	d, x := &s.namespaces, s.steps.of(t)
+	if x == nil && !n.hasTrail || t.undoneStep(s.Level) != "" {
+		return
+	}
+	if t.Kind != Run {
+		d.removeTrail(n)
+		return
+	}
+	l := d.trailOf(n)
+	isLook := len(l.steps) > 0 && d.onlyImports(n, c)
+	switch {
+	case isLook, x != nil && s.extendTrail(l, n, x):
+		d.saveItems(l, n, c)
+	case len(l.steps) > 0:
+		d.cutTrail(l, 0, len(l.steps))
+		d.putTrail(n, l)
+	}
+}
+
+// onlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
+// Such a look is no work. It becomes a part of the newest step, and is undone with it.
+func (d *namespaceStore) onlyImports(n *NamespaceRecord, c *Delta) bool {
+	isWork := func(it Item) bool { return !strings.HasPrefix(it.Key, "i/") && it.Key != "h/engine" }
+	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && d.newItems(n, c) == uint64(len(c.Put))
+}
+
+// extendTrail records that a step changes a namespace. It reports whether the step is the newest on
+// the trail, which it cannot become again after other work.
+func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
+	position, isMember := x.positions[n.Name]
+	if !isMember {
+		return false
+	}
+	x.lastChange = s.Order
+	if x.members[position]&memberChanged != 0 {
+		if !n.hasTrail {
+			x.members[position] |= memberReset
+		}
+		return l.newest().serial == x.serial
+	}
+	x.members[position] |= memberChanged
+	if !n.hasTrail {
+		l.since = s.Order
+	}
+	l.steps = append(l.steps, trailStep{serial: x.serial, base: n.Version, complete: true})
+	return true
+}
+
+// saveItems saves those items of a delta that the newest step has not changed yet, and stores the trail.
+func (d *namespaceStore) saveItems(l *trail, n *NamespaceRecord, c *Delta) {
+	step := l.newest()
+	if !step.complete {
+		return
+	}
+	var saved []Item
+	if b := d.rec.Get(l.savedKey(step.serial)); b != nil {
+		saved = mustUndo(b).previous
+	}
+	added := d.unsavedItems(n, c, saved)
+	if len(added) == 0 {
+		return
+	}
+	u := &undo{complete: step.base > 0}
+	all := Delta{Put: slices.Concat(saved, added)}
+	all.Sort()
+	for _, it := range all.Put {
+		u.addPrevious(it)
+	}
+	step.complete, step.inChunks = u.complete, u.previousInChunks
+	if u.complete {
+		for _, it := range added {
+			d.chunks.pin(it.Manifest)
+		}
+		d.rec.Put(l.savedKey(step.serial), u.record())
+		l.steps[len(l.steps)-1] = step
+	} else {
+		d.cutTrail(l, 0, len(l.steps))
+		l.steps = append(l.steps, step)
+	}
+	for l.isTooLong() {
+		d.cutTrail(l, 0, 1)
+	}
+	d.putTrail(n, l)
+}
+
+// unsavedItems returns the present state of the items that a delta changes and a sorted list lacks.
+func (d *namespaceStore) unsavedItems(n *NamespaceRecord, c *Delta, saved []Item) (list []Item) {
+	add := func(key string) {
+		if _, found := slices.BinarySearchFunc(saved, key, func(it Item, key string) int { return strings.Compare(it.Key, key) }); found {
+			return
+		}
+		it, _, there := d.item(n.Name, key)
+		if !there {
+			it = Item{Key: key}
+		}
+		list = append(list, it)
+	}
+	for _, key := range c.Delete {
+		add(key)
+	}
+	for i := range c.Put {
+		add(c.Put[i].Key)
+	}
+	return list
+}
+
+func (l *trail) isTooLong() bool {
+	var inChunks uint64
+	for _, x := range l.steps {
+		inChunks += x.inChunks
+	}
+	return len(l.steps) > maxTrailSteps || inChunks > MaxPastBytes
+}
+
+// canUndo checks that an existing namespace can return to its content before a step.
+func (d *namespaceStore) canUndo(n *NamespaceRecord, serial uint64) Result {
+	switch step := d.trailOf(n).newest(); {
+	case step.serial != serial:
+		return refuse(Conflict, "the later work of task %s would be lost: farm undoes at most the last %d steps, the newest first, and none before other work",
+			d.undoOf(n.Name, n.Version).task, maxTrailSteps)
+	case step.base == 0:
+		return refuse(Conflict, "it has no version from before the step, which has created it")
+	case !step.complete:
+		return refuse(Conflict, "the step has overwritten more data than the history keeps")
+	}
+	return Result{Code: OK}
+}
+
+// planChange is namespaceStore.plan, also for a task that undoes a step.
+func (s *State) planChange(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
+	d, id := &s.namespaces, t.undoneStep(s.Level)
+	if id == "" {
+		return d.plan(n, t, s.Level)
+	}
+	x := s.steps.find(id)
+	switch {
+	case x == nil || !x.undone:
+		return Delta{}, refuse(Conflict, "step %.200s is not being undone", id)
+	case !n.Exists():
+		return Delta{}, refuse(NotFound, "there is no namespace %s", n.Name)
+	}
+	if r := d.canUndo(n, x.serial); r.Code != OK {
+		return Delta{}, r
+	}
+	wanted := map[string]Item{}
+	for _, it := range mustUndo(d.rec.Get(d.trailOf(n).savedKey(x.serial))).previous {
+		wanted[it.Key] = it
+	}
+	return d.difference(n, wanted), Result{Code: OK}
+}
+
+// finishUndo takes a step off the trail if the task has just undone it.
+func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
+	id := t.undoneStep(s.Level)
+	if id == "" {
+		return
+	}
+	l := s.namespaces.trailOf(n)
+	s.namespaces.cutTrail(l, len(l.steps)-1, len(l.steps))
+	s.namespaces.putTrail(n, l)
+	x := s.steps.find(id)
+	s.steps.reopen(x, s.Clock)
+	x.sealed = false
+	x.members[x.positions[n.Name]] &^= memberChanged
+}
+
+// wasReset reports whether a member was set, restored or removed after the step had changed it.
+func (d *namespaceStore) wasReset(x *stepRecord, position int) bool {
+	flags, n := x.members[position], d.getOrEmpty(x.group[position])
+	if flags&memberChanged == 0 {
+		return false
+	}
+	return flags&memberReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
+}

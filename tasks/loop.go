@@ -1,0 +1,246 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+// Loop describes a step that the farm repeats, see StepOptions.Rounds.
+type Loop struct {
+	ID         string
+	Namespaces []string
+	Work       string // the beginning of its code, or its method
+	// State is Running, Succeeded, Failed or Cancelled. A cancelled loop has stopped between two rounds,
+	// and can continue unless it was undone.
+	State            State
+	Rounds, Done     int    // requested and completed rounds
+	Stopping         bool   // it stops after the current round
+	Agreed           bool   // it has ended because all namespaces have voted for that
+	Cells, Messages  int    // unfinished tasks of the current round
+	Problem          string // the reason why it does not continue, or empty
+	Started, Changed time.Time
+	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
+	Failed []*NamespaceError
+}
+
+func newLoop(x *api.Step) *Loop {
+	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
+		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
+		Started: unixTime(x.Began), Changed: unixTime(x.Active)}
+	for _, t := range x.Failed {
+		l.Failed = append(l.Failed, failureOf("task", t))
+	}
+	return l
+}
+
+// Err returns nil if the loop runs or has succeeded, and otherwise an error with a *TaskError.
+func (l *Loop) Err() error {
+	switch {
+	case l.State != Failed && l.State != Cancelled:
+		return nil
+	case l.State == Failed && len(l.Failed) > 0:
+		return fmt.Errorf("loop %s has failed in round %d: %w", l.ID, l.Done+1, l.Failed[0])
+	}
+	reason := &api.TaskError{Kind: "error", Message: l.Problem}
+	if l.State == Cancelled {
+		reason = &api.TaskError{Kind: "cancelled", Message: cmp.Or(l.Problem, "it was stopped")}
+	}
+	end := newInfo(&api.Task{Id: l.ID, State: string(l.State), Error: reason})
+	return fmt.Errorf("loop %s has completed %d of %d rounds: %w", l.ID, l.Done, l.Rounds, end.Err())
+}
+
+// Loop returns the loop with an ID, or ErrNotFound.
+func (c *Client) Loop(ctx context.Context, id string) (*Loop, error) {
+	x, err := c.findLoop(ctx, id, true)
+	if err != nil {
+		return nil, err
+	}
+	return newLoop(x), nil
+}
+
+func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.Step, error) {
+	x, err := c.findStep(ctx, id, details)
+	if err == nil && x.GetRounds() == 0 {
+		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
+	}
+	return x, err
+}
+
+// Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest first.
+// They lack Loop.Failed. If their groups have several MiB, the older ones also lack their namespaces.
+func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
+	if hasLoops, err := c.conn.SeemsToHave(ctx, feature.RecordedSteps); !hasLoops {
+		return nil, err
+	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}}, false)
+	for _, x := range r.GetLoops().GetLoops() {
+		list = append(list, newLoop(x))
+	}
+	return list, err
+}
+
+// WaitLoop waits until a loop has succeeded, failed or stopped, and returns it with its Err. After
+// another error it returns the last known state, or nil. watch receives the progress, and can be nil.
+func (c *Client) WaitLoop(ctx context.Context, id string, watch func(*Loop)) (*Loop, error) {
+	x, err := c.findLoop(ctx, id, true)
+	if err != nil {
+		return nil, err
+	}
+	x, err = c.awaitLoop(ctx, x, watch)
+	l := newLoop(x)
+	return l, cmp.Or(err, l.Err())
+}
+
+// awaitLoop follows a loop from a state with details. It returns the last known state, also with an error.
+func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) (*api.Step, error) {
+	for began := time.Now(); State(x.State) == Running; {
+		if watch != nil {
+			watch(newLoop(x))
+		}
+		pause(ctx, began)
+		now, err := c.findLoop(ctx, x.Id, false)
+		if err == nil && State(now.State) != Running {
+			now, err = c.findLoop(ctx, x.Id, true)
+		}
+		if err != nil {
+			return x, err
+		}
+		now.Namespaces = x.Namespaces
+		x = now
+	}
+	return x, nil
+}
+
+// StopLoop lets a loop begin no further round, and does not wait for the current one. The same call
+// of View.Step continues the loop.
+func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
+	x, err := c.changeLoop(ctx, id, api.ChangeStep_STOP)
+	if err != nil {
+		return nil, err
+	}
+	return newLoop(x), nil
+}
+
+// DropLoop removes a loop with its waiting and failed tasks, and frees its ID. The namespaces stay
+// as they are. The error is ErrConflict while a task of the loop runs.
+func (c *Client) DropLoop(ctx context.Context, id string) error {
+	_, err := c.changeLoop(ctx, id, api.ChangeStep_REMOVE)
+	return err
+}
+
+func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {
+	if _, err := c.findLoop(ctx, id, false); err != nil {
+		return nil, err
+	}
+	return c.changeStep(ctx, id, change)
+}
+
+// loop is View.Step with rounds.
+func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
+	t.ID = cmp.Or(t.ID, NewID())
+	x, err := v.openLoop(ctx, t, o)
+	if err != nil {
+		return nil, err
+	}
+	report := &StepReport{ID: t.ID, Notices: loopNotices(x)}
+	if !o.Detach {
+		x, err = v.c.awaitLoop(ctx, x, o.Watch)
+	}
+	if err != nil && ctx.Err() != nil && o.Cancel {
+		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
+	}
+	report.Loop = newLoop(x)
+	if err != nil {
+		return report, err
+	}
+	for _, failed := range x.Failed {
+		if !slices.Contains(x.Tasks, failed.Id) {
+			report.Messages.Failed = append(report.Messages.Failed, failureOf("message", failed))
+		}
+	}
+	if o.Result != nil && !o.Detach {
+		err = v.c.deliverRound(ctx, x, o.Result)
+	}
+	return report, cmp.Or(report.Loop.Err(), err)
+}
+
+// openLoop returns the loop with its details.
+func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, error) {
+	if o.Rounds < 0 || o.Prepare != nil {
+		return nil, fmt.Errorf("%w: a loop has a positive number of rounds, and the same task for all namespaces, so no Prepare", ErrInvalid)
+	}
+	if err := v.c.conn.Require(ctx, feature.RecordedSteps); err != nil {
+		return nil, err
+	}
+	for _, name := range v.names {
+		if err := v.c.refuseIfHeld(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	q := &api.OpenStep{Id: t.ID, Namespaces: v.names, Resume: o.Resume != nil, Rounds: uint64(o.Rounds), Details: true}
+	x, err := v.c.openWithTask(ctx, q, t)
+	if err != nil && ctx.Err() != nil && o.Cancel { // the farm may have the loop
+		v.c.interruptLoop(ctx, t.ID, nil)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("run loop %s: %w", t.ID, err)
+	case x.GetId() == "":
+		return nil, fmt.Errorf("%w: loop %s was removed", ErrNotFound, t.ID)
+	}
+	return x, nil
+}
+
+func loopNotices(x *api.Step) (list []string) {
+	switch {
+	case State(x.State) == Succeeded:
+		list = append(list, fmt.Sprintf("loop %s has already ended after round %d, and does not run again", x.Id, x.Done))
+	case State(x.State) == Running && x.Done > 0:
+		list = append(list, fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done))
+	}
+	return append(list, stepWarnings(x)...)
+}
+
+// interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the
+// last known state, or nil.
+func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
+	defer done()
+	x, err := c.changeStep(late, id, api.ChangeStep_STOP)
+	if err != nil {
+		return nil
+	}
+	x, _ = c.awaitLoop(late, x, watch) // the state tells that the round still runs
+	return x
+}
+
+// deliverRound passes on the cells of the last round of a loop that has succeeded, or its failed cells.
+func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(string, *Info, error)) (err error) {
+	var members []*member
+	for i, id := range x.Tasks {
+		if State(x.State) == Succeeded || slices.ContainsFunc(x.Failed, func(t *api.Task) bool { return t.Id == id }) {
+			members = append(members, &member{namespace: x.Namespaces[i], id: id})
+		}
+	}
+	s := &step{c: c}
+	s.drained.L = &s.mu
+	s.options.Result = func(namespace string, info *Info, readErr error) {
+		if info != nil {
+			result(namespace, info, info.Err())
+		} else if !errors.Is(readErr, ErrNotFound) { // a loop is kept for longer than its cells
+			err = readErr
+		}
+	}
+	s.collect(members, func(m *member) {
+		m.info, m.err = c.Get(ctx, m.id)
+		m.decided = true
+	})
+	return err
+}

@@ -1,0 +1,237 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/work/feature"
+	"farm/internal/work/wording"
+	"farm/tasks/internal/conn"
+)
+
+// opening is the request that creates the record of a step.
+type opening struct {
+	answered chan struct{}
+	err      error // read it after answered is closed
+}
+
+// open gives a step its record in the farm, or prepares it to do without one.
+func (s *step) open(ctx context.Context, v *View) error {
+	hasRecords, err := s.c.conn.Has(ctx, feature.RecordedSteps)
+	q := &api.OpenStep{Id: s.task.ID, Namespaces: v.names, Messages: v.messages, Resume: s.options.Resume != nil, Details: s.mayExist}
+	switch {
+	case err != nil:
+		return v.failEach(err)
+	case !hasRecords || s.task.Job != "":
+		return s.beginUnrecorded(ctx, v)
+	case !s.mayExist:
+		return v.failEach(s.openNew(ctx, q))
+	case q.Resume:
+		return s.resume(ctx, v, q)
+	}
+	return s.openNamed(ctx, v, q)
+}
+
+// failEach returns a *ViewError with the same error for each namespace, or nil for nil.
+func (v *View) failEach(err error) error {
+	if err == nil {
+		return nil
+	}
+	return v.each(func(int, *Namespace) error { return err })
+}
+
+func openStepCall(q *api.OpenStep) *api.Call { return &api.Call{Op: &api.Call_OpenStep{OpenStep: q}} }
+
+// openNew opens a step with a generated ID. It does not wait for the answer, so that the record and
+// the cells can share a log entry.
+func (s *step) openNew(ctx context.Context, q *api.OpenStep) error {
+	s.opening = &opening{answered: make(chan struct{})}
+	_, err := s.c.conn.Start(ctx, openStepCall(q), false, func(_ *api.Reply, err error) {
+		s.opening.err = err
+		close(s.opening.answered)
+	})
+	s.isRecorded = true
+	return err
+}
+
+// submitCell submits a task of the step. If that overtakes the request of openNew, it tries again.
+func (s *step) submitCell(ctx context.Context, t *Task, msg *api.Submit) (*api.Reply, error) {
+	if s.isRecorded {
+		msg.Step = s.task.ID
+	}
+	r, err := s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+	if s.opening == nil || !errors.Is(err, ErrNotFound) {
+		return r, err
+	}
+	select {
+	case <-s.opening.answered:
+	case <-ctx.Done():
+		return nil, conn.ContextError(ctx)
+	}
+	msg = proto.CloneOf(msg) // the connection can still hold the first request
+	if refusesRecord(s.opening.err) {
+		msg.Step = ""
+	} else if s.opening.err != nil {
+		return nil, s.opening.err
+	}
+	return s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+}
+
+// refusesRecord reports whether a step must do without a record: its token has the role call, or
+// does not apply to all names, or a name is invalid. Each cell then gets its own answer.
+func refusesRecord(err error) bool { return errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) }
+
+// openNamed opens a step that may exist.
+func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
+	r, err := s.c.conn.Do(ctx, openStepCall(q), false)
+	switch {
+	case refusesRecord(err), err == nil && r.GetStep().GetId() == "":
+		return s.beginUnrecorded(ctx, v)
+	case errors.Is(err, ErrConflict):
+		return err
+	case err != nil:
+		return v.failEach(err)
+	}
+	s.follow(r.GetStep())
+	return nil
+}
+
+// resume opens a step again, after it has checked that Resume leaves out no failed namespace.
+func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
+	x, err := s.c.findStep(ctx, q.Id, true)
+	switch {
+	case err != nil && !refusesRecord(err):
+		return err
+	case x == nil && len(s.members) == len(s.all):
+		return s.openNamed(ctx, v, q)
+	case x == nil:
+		return s.beginUnrecorded(ctx, v)
+	case !x.Undone && x.Rounds == 0: // the farm refuses the others
+		s.follow(x)
+		if err := v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) }); err != nil {
+			return err
+		}
+	}
+	if !v.messages {
+		_, err = s.c.conn.Do(ctx, openStepCall(q), false)
+		return err
+	}
+	t := s.task
+	if t.Source == "" && t.Call == "" { // Prepare supplies the code, which messages do not need
+		t.Source, t.Program = "0", nil
+	}
+	_, err = s.c.openWithTask(ctx, q, t)
+	return err
+}
+
+// openWithTask sends a request with a task, its program and its files.
+func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *api.Step, err error) {
+	t.Namespace = q.Namespaces[0]
+	if q.Task, err = t.request(false); err != nil {
+		return nil, err
+	}
+	r, err := c.doTask(ctx, &t, q.Task, openStepCall(q))
+	return r.GetStep(), err
+}
+
+// follow takes the IDs of the tasks from the record, and tells the user what earlier calls have done.
+func (s *step) follow(x *api.Step) {
+	s.isRecorded = true
+	s.all[0].id = x.Tasks[0] // only this one can differ
+	if len(x.Succeeded) > 0 && s.options.Resume == nil {
+		s.notices = append(s.notices, fmt.Sprintf("step %s has already run in %s, and does not run there again", x.Id, someNamespaces(x, x.Succeeded)))
+	}
+	s.notices = append(s.notices, stepWarnings(x)...)
+}
+
+// stepWarnings returns the reasons why a repeated step may not have the result that its user expects.
+func stepWarnings(x *api.Step) (list []string) {
+	if len(x.Replaced) > 0 {
+		list = append(list, fmt.Sprintf("warning: a set, restore or removal has changed %s since step %s ran there, "+
+			"so its effect may be lost; to start over, use new IDs", someNamespaces(x, x.Replaced), x.Id))
+	}
+	if len(x.Overtaken) > 0 {
+		list = append(list, fmt.Sprintf("warning: messages of step %s have already run in %s, so the step's own task sees their changes there",
+			x.Id, someNamespaces(x, x.Overtaken)))
+	}
+	return list
+}
+
+// someNamespaces names the first namespaces at some positions of a step, and counts the others.
+func someNamespaces(x *api.Step, positions []uint32) string {
+	const named = 3
+	var names []string
+	for _, i := range positions[:min(len(positions), named)] {
+		names = append(names, x.Namespaces[i])
+	}
+	if more := len(positions) - named; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// seal tells the farm if some cells will not come, because messages wait for them.
+func (s *step) seal(ctx context.Context) {
+	mayLackCell := func(m *member) bool {
+		_, hasEnded := errors.AsType[*TaskError](m.err)
+		return m.err != nil && !hasEnded && !errors.Is(m.err, ErrUnavailable)
+	}
+	if !s.isRecorded || !slices.ContainsFunc(s.members, mayLackCell) {
+		return
+	}
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
+	defer done()
+	_, _ = s.c.changeStep(late, s.task.ID, api.ChangeStep_SEAL) // otherwise the farm stops waiting after a minute
+}
+
+func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: &api.ChangeStep{Id: id, Change: change}}}, false)
+	return r.GetStep(), err
+}
+
+// findStep returns the record of a step, or nil if there is none.
+func (c *Client) findStep(ctx context.Context, id string, details bool) (x *api.Step, err error) {
+	if hasRecords, err := c.conn.Has(ctx, feature.RecordedSteps); !hasRecords {
+		return nil, err
+	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Details: details}}}, false)
+	if r.GetStep().GetId() != "" {
+		x = r.GetStep()
+	}
+	return x, err
+}
+
+// checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It
+// also does if Resume leaves out a member whose task has not succeeded. With a short Keep, that task can have expired.
+func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
+	isLeftOut := m.effect == tookEffect
+	t, err := s.c.findTask(ctx, m.id)
+	switch {
+	case err != nil:
+		return err
+	case t == nil && isLeftOut && !s.task.expiresEarly():
+		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, m.id)
+	case t == nil:
+	case t.Namespace != m.namespace:
+		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
+			ErrConflict, wording.Existing("task", m.id, t.State), t.Namespace, wording.AnotherID)
+	case isLeftOut && State(t.State) != Succeeded:
+		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
+	}
+	return nil
+}
+
+// findTask returns a task without its large result, or nil if there is none.
+func (c *Client) findTask(ctx context.Context, id string) (*api.Task, error) {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}, false)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	}
+	return r.GetTask(), err
+}

@@ -1,0 +1,222 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/api"
+	"farm/internal/work/feature"
+	"farm/internal/work/group"
+)
+
+// A step has no record below feature level 9, if such a level or an earlier client has begun it, or
+// if the farm refuses the record (see refusesRecord). The client then finds the step by the IDs of
+// its tasks, as release 0.8 does. All of that is in this file, which gets no new rules.
+
+// beginUnrecorded prepares a step that has no record.
+func (s *step) beginUnrecorded(ctx context.Context, v *View) error {
+	if err := s.recall(ctx, v); err != nil || !v.messages || s.options.Resume == nil {
+		return err
+	}
+	return s.retryMessages(ctx)
+}
+
+// recall compares a step with what earlier calls have done under its ID.
+func (s *step) recall(ctx context.Context, v *View) error {
+	if !s.mayExist {
+		return nil
+	}
+	if s.wasUndone(ctx) { // its tasks have succeeded, so they would not run again
+		return fmt.Errorf("%w: step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", ErrConflict, s.task.ID)
+	}
+	isResumed := s.options.Resume != nil
+	if v.messages || isResumed {
+		if err := s.adoptSingleTask(ctx); err != nil {
+			return err
+		}
+	}
+	if !isResumed && !s.hasBegun(ctx) {
+		return nil
+	}
+	return v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) })
+}
+
+// wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
+func (s *step) wasUndone(ctx context.Context) bool {
+	if known, _ := s.c.conn.SeemsToHave(ctx, feature.StepUndo); !known {
+		return false
+	}
+	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
+	return mark != nil
+}
+
+// adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same command without --messages
+// submits such a task, and the cell must not run twice. The view can have grown since.
+func (s *step) adoptSingleTask(ctx context.Context) error {
+	t, err := s.c.findTask(ctx, s.task.ID)
+	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
+	for _, m := range s.all {
+		if beginsAlone || t.GetNamespace() == m.namespace {
+			m.id = s.task.ID
+		}
+	}
+	return err
+}
+
+// hasBegun reports whether the farm has the first task of the step. The submissions report a farm that does not answer.
+func (s *step) hasBegun(ctx context.Context) bool {
+	first, _ := s.c.findTask(ctx, s.all[0].id)
+	return first != nil
+}
+
+// retryMessages lets the failed messages of a resumed step run again, each once.
+func (s *step) retryMessages(ctx context.Context) error {
+	var ids []string
+	for _, m := range s.all {
+		ids = append(ids, m.id)
+	}
+	retried := map[string]bool{"": true} // a message without an ID cannot run again
+	for known := 0; known < len(retried); {
+		known = len(retried)
+		messages, err := s.c.messagesFrom(ctx, ids)
+		if err != nil {
+			return err
+		}
+		for _, failed := range slices.Backward(messages.Failed) { // the farm lists the newest of a sender first
+			e, ok := errors.AsType[*TaskError](failed)
+			if !ok || retried[e.Task] {
+				continue
+			}
+			retried[e.Task] = true
+			if _, err := s.c.Retry(ctx, e.Task); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// undoUnrecorded is View.Undo for a step that has no record.
+func (v *View) undoUnrecorded(ctx context.Context, step string) (restored []string, err error) {
+	u := &undoing{view: v, step: step, tasks: map[string]bool{}}
+	err = u.findTasks(ctx)
+	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) { // a history shows only the IDs of tasks
+		u = &undoing{view: v, step: whole, tasks: map[string]bool{}}
+		err = u.findTasks(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	plans := make([]*api.RestoreNamespace, len(v.names))
+	err = v.each(func(i int, n *Namespace) (err error) {
+		plans[i], err = u.plan(ctx, n.name)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v.restoreAll(ctx, u.step, plans)
+}
+
+// undoing is one call of View.Undo.
+type undoing struct {
+	view  *View
+	step  string
+	tasks map[string]bool // IDs that the step has given its tasks
+	began int64           // time of its first submission
+}
+
+// findTasks reads the tasks of the step, and checks that they and their messages have ended.
+func (u *undoing) findTasks(ctx context.Context) error {
+	c := u.view.c
+	var mu sync.Mutex
+	err := u.view.each(func(i int, n *Namespace) error {
+		id := group.TaskID(u.step, i)
+		t, err := c.farm.TaskWithOptions(ctx, id)
+		if errors.Is(err, ErrNotFound) && len(u.view.names) == 1 { // see adoptSingleTask
+			id = u.step
+			t, err = c.farm.TaskWithOptions(ctx, id)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		u.tasks[id] = true
+		switch {
+		case errors.Is(err, ErrNotFound): // an interrupted step lacks tasks
+		case err != nil:
+			return err
+		case t.Namespace != n.name:
+			return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, id, t.Namespace)
+		case !State(t.State).Final():
+			return fmt.Errorf("%w: task %s has not ended: wait for it, or cancel it", ErrConflict, id)
+		case u.began == 0 || t.Submitted < u.began:
+			u.began = t.Submitted
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if u.began == 0 {
+		return fmt.Errorf("%w: there is no step %s; the tasks of a step ID are ID-0, ID-1 and so on", ErrNotFound, u.step)
+	}
+	switch t, err := c.farm.TaskWithOptions(ctx, group.TaskID(u.step, len(u.tasks))); {
+	case err == nil:
+		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, u.step, t.Namespace)
+	case !errors.Is(err, ErrNotFound):
+		return err
+	}
+	messages, err := c.messagesFrom(ctx, slices.Collect(maps.Keys(u.tasks)))
+	if messages.Due > 0 {
+		return fmt.Errorf("%w: step %s has unfinished messages (%d): wait for them, or cancel them", ErrConflict, u.step, messages.Due)
+	}
+	return err
+}
+
+// owns reports whether the step or one of its messages has made a version.
+func (u *undoing) owns(v *api.Version) bool { return u.tasks[v.Task] || u.tasks[v.Origin] }
+
+// plan returns the request that undoes the step in a namespace, or nil if there is nothing to undo.
+func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace, error) {
+	r, err := u.view.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: name}}}, false)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if r.GetHistory().GetBusy() {
+		return nil, fmt.Errorf("%w: it has unfinished tasks: wait for them, or cancel them", ErrConflict)
+	}
+	prefix := undoMark(u.step)
+	versions := r.GetHistory().GetVersions()
+	before := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
+	if before < 0 {
+		return nil, fmt.Errorf("%w: it has no version from before the step, which has created it or changed it too often", ErrConflict)
+	}
+	base := versions[before]
+	switch {
+	case !strings.HasPrefix(base.Task, prefix) && !u.precedes(versions[before:]):
+		return nil, fmt.Errorf("%w: the later work of task %s would be lost", ErrConflict, base.Task)
+	case before == 0:
+		return nil, nil
+	case !base.Restorable:
+		return nil, fmt.Errorf("%w: the step has overwritten more data than the history keeps", ErrConflict)
+	}
+	return &api.RestoreNamespace{Id: prefix + "-" + NewID(), Namespace: name, Version: base.Number, Expected: versions[0].Number}, nil
+}
+
+// precedes reports whether the rest of a history is sure to be free of the step's changes.
+func (u *undoing) precedes(versions []*api.Version) bool {
+	for _, v := range versions {
+		ancestor, _, _ := strings.Cut(v.Task, "/") // a timer has no origin, and neither has an expired message
+		if u.owns(v) || u.tasks[ancestor] {
+			return false
+		}
+	}
+	oldest := versions[len(versions)-1]
+	return oldest.Number == 1 || oldest.Made <= u.began
+}
