@@ -32,3 +32,35 @@ func TestStepsAcrossAnUpgrade(t *testing.T) {
 	play("after", nil)
 	m.replay()
 }
+
+// A step from level 8 has no record. After the upgrade it neither runs again nor loses its undo.
+func TestStepRecordsAcrossAnUpgrade(t *testing.T) {
+	t.Parallel()
+	m := startMixed(t, released.Level8)
+	m.lead(newNode)
+	v := m.View("step0", "step1").WithMessages()
+	_, err := v.Exec(m.ctx, `import "farm"; n := 0; func Add() { n++ }; _ = farm.Namespace()`)
+	m.must(err)
+	const source = `farm.Send("step0", "Add")`
+	runEarly := func() {
+		_, err := v.Run(m.ctx, tasks.Task{ID: "early", Source: source})
+		m.must(err)
+		m.expect("step0", "n", "2")
+	}
+	runLoop := func() error {
+		_, err := v.Step(m.ctx, tasks.Task{Source: source}, tasks.StepOptions{Rounds: 3})
+		return err
+	}
+	runEarly()
+	if err := runLoop(); !errors.Is(err, tasks.ErrInvalid) {
+		t.Errorf("a loop at level 8 gets the error %v", err)
+	}
+	m.compare()
+	m.upgradeAll()
+	runEarly()
+	_, err = v.Undo(m.ctx, "early")
+	m.must(err)
+	m.must(runLoop())
+	m.expect("step0", "n", "6")
+	m.replay()
+}

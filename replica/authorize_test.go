@@ -111,7 +111,7 @@ var permitted = map[string]string{
 	"read call run work worker admin": "Parts/Get",
 	"call run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job hear retry_task drop_task
-		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment`,
+		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment open_step change_step`,
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver Copies/Tidy set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure

@@ -16,7 +16,7 @@ func TestSteps(t *testing.T) {
 	for name, test := range map[string]func(teller){
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
-		"grown": testStepInGrownGroup,
+		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
@@ -197,7 +197,8 @@ func testUndo(x teller) {
 
 	x.must(x.step(v, "long", "Pass(10)"))
 	_, err = v.Undo(x.ctx, "long")
-	x.fails(err, tasks.ErrConflict, "changed it too often")
+	x.must(err)
+	x.expect("n", []int{1, 1}, "u0", "u1")
 	_, err = v.Undo(x.ctx, "none")
 	x.fails(err, tasks.ErrNotFound, "no step none")
 }

@@ -1,0 +1,102 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"farm/tasks"
+)
+
+func (x teller) wantNotice(v *tasks.View, t tasks.Task, o tasks.StepOptions, want string) {
+	x.t.Helper()
+	r, err := v.Step(x.ctx, t, o)
+	x.must(err)
+	if len(r.Notices) == 0 || !strings.Contains(r.Notices[len(r.Notices)-1], want) {
+		x.t.Errorf("got the notices %q, want %q last", r.Notices, want)
+	}
+}
+
+func testLateCell(x teller) {
+	v := x.group("late0", "late1")
+	task := tasks.Task{ID: "late", Source: `n *= 10; farm.Send("late1", "Add")`}
+	_, err := v.Step(x.ctx, task, tasks.StepOptions{Prepare: func(t *tasks.Task) error {
+		for t.Namespace == "late1" {
+			if _, err := x.Wait(x.ctx, "late-0"); !errors.Is(err, tasks.ErrNotFound) {
+				return err
+			}
+		}
+		return nil
+	}})
+	x.must(err)
+	x.expect("n", []int{0, 2}, "late0", "late1")
+
+	x.wantNotice(v, task, tasks.StepOptions{}, "has already run in late0, late1")
+	x.must(x.step(v, "late-1", "n++"))
+	x.expect("n", []int{1, 3}, "late0", "late1")
+	x.must(x.Namespace("late1").Set(x.ctx, "n", 0))
+	x.must(x.step(v, "", "n++"))
+	x.wantNotice(v, task, tasks.StepOptions{}, "has changed late1 since")
+}
+
+func testResumedOptions(x teller) {
+	v := x.group("slow")
+	task := tasks.Task{ID: "slow", Source: `farm.Submit(farm.Task{ID: "nap", Namespace: "slow", Source: "Pass(0); Divide()"})`}
+	if _, err := v.Run(x.ctx, task); err == nil {
+		x.t.Fatal("the message has succeeded")
+	}
+	x.exec("slow", "d = 1", "")
+	task.Timeout = time.Hour
+	_, err := v.Step(x.ctx, task, tasks.StepOptions{Resume: x.View()})
+	x.must(err)
+	info, err := x.Get(x.ctx, "nap")
+	x.must(err)
+	if info.Options.Timeout != time.Hour {
+		x.t.Errorf("the message has the timeout %v", info.Options.Timeout)
+	}
+}
+
+func testLoop(x teller) {
+	v := x.group("loop0", "loop1")
+	task := tasks.Task{ID: "loop", Source: `n *= 2; if farm.Round() == 2 { farm.Send("loop0", "Divide") }; farm.Send("loop0", "Add")`}
+	r, err := v.Step(x.ctx, task, tasks.StepOptions{Rounds: 3})
+	if r == nil || err == nil || r.Loop.State != tasks.Failed || len(r.Messages.Failed) != 1 {
+		x.t.Fatalf("got %+v and %v", r, err)
+	}
+	x.expect("n", []int{4}, "loop0")
+	if m, _ := v.Messages(x.ctx); len(m.Loops) != 1 {
+		x.t.Errorf("a reader learns %+v", m)
+	}
+	x.exec("loop0", "d = 2", "")
+	results := 0
+	o := tasks.StepOptions{Rounds: 3, Resume: x.View(), Result: func(string, *tasks.Info, error) { results++ }}
+	_, err = v.Step(x.ctx, task, o)
+	x.must(err)
+	x.wantNotice(v, task, tasks.StepOptions{Rounds: 3}, "does not run again")
+	x.expect("n", []int{26, 0}, "loop0", "loop1")
+	if results != 2 {
+		x.t.Errorf("got %d results", results)
+	}
+}
+
+func testInterruptedLoop(x teller) {
+	v := x.group("stop0", "stop1")
+	task := tasks.Task{ID: "stop", Source: `farm.Send(farm.Namespace(), "Add")`}
+	ctx, interrupt := context.WithCancel(x.ctx)
+	defer interrupt()
+	_, _ = v.Step(ctx, task, tasks.StepOptions{Rounds: 1_000_000, Cancel: true, Watch: func(*tasks.Loop) { interrupt() }})
+	l, err := x.WaitLoop(x.ctx, "stop", nil)
+	if l == nil || l.State != tasks.Cancelled {
+		x.t.Fatalf("got %+v and %v", l, err)
+	}
+	x.expect("n", []int{l.Done, l.Done}, "stop0", "stop1")
+	_, err = v.Step(x.ctx, task, tasks.StepOptions{Rounds: l.Done + 2})
+	x.must(err)
+	x.expect("n", []int{l.Done + 2, l.Done + 2}, "stop0", "stop1")
+
+	x.exec("stop0", `import "fmt"; fmt.Println(n); _ = n`, "")
+	_, err = v.Undo(x.ctx, "stop")
+	x.must(err)
+	x.expect("n", []int{0, 0}, "stop0", "stop1")
+}
