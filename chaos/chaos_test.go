@@ -62,7 +62,14 @@ func TestSampleOfScenarios(t *testing.T) {
 		sample(t, "objects", "deploy-kill-leader"),
 		sample(t, "majority"),
 		sample(t, "transfers", "kill-handler-worker", "partition-leader"),
+		sample(t, "loops"),
 	)
+}
+
+func TestLoopsOfALargeGroup(t *testing.T) {
+	sc := sample(t, "loops")
+	sc.contexts = 300
+	runScenarios(t, sc)
 }
 
 func TestAllScenarios(t *testing.T) {

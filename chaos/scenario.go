@@ -18,6 +18,7 @@ type Scenario struct {
 	args          []string // additional arguments of the nodes
 	workers       int      // number of handler workers
 	machines      int      // number of worker machines
+	contexts      int      // number of namespaces in a loop
 	files         bool     // the machines run programs and commands
 	deploys       bool     // the traffic calls deployed objects; needs files
 	short         bool     // its jobs with files are small
@@ -107,6 +108,9 @@ func Scenarios() []Scenario {
 		{Name: "objects", About: "nodes and worker machines fail during deployments, while objects use timers and replies and are removed",
 			Faults:  []string{"deploy-kill-leader", "deploy-kill-all", "deploy-kill-machine", "deploy-pause", "deploy-partition", "deploy-lossy-links"},
 			Traffic: Traffic{Clients: 8, Mix: mixWith(calling, map[string]int{opAdd: 2, opRead: 4}), Pause: 40 * time.Millisecond}, machines: 2, files: true, deploys: true},
+		{Name: "loops", About: "nodes and the client die during the loops of a stencil, conjugate gradient and PageRank",
+			Faults:  []string{"loop-stencil", "loop-gradient", "loop-pagerank"},
+			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6},
 	}
 }
 

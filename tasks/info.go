@@ -416,7 +416,8 @@ func (i *Info) Err() error {
 
 // Decode stores the result of the task in v, like json.Unmarshal. It returns ErrNotFound if the
 // task has no result, and ErrLimit if the Info does not contain it; then Missing has the reason.
-// The result of a task from Method or Program.Method arrives exactly, without JSON.
+// The result of a task from Method or Program.Method arrives exactly, without JSON. The result of a cell
+// lacks its unexported fields, and Decode logs a warning if v has such fields.
 func (i *Info) Decode(v any) error {
 	if len(i.encoded) > 0 {
 		return i.decodeExactly(v)
@@ -427,6 +428,7 @@ func (i *Info) Decode(v any) error {
 	if i.Value == nil {
 		return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
 	}
+	warnOnce(i.hiddenData(v))
 	return json.Unmarshal(i.Value, v)
 }
 

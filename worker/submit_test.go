@@ -44,6 +44,7 @@ func TestReportsWhySubmitsFail(t *testing.T) {
 		{`farm.Submit(farm.Task{Source: "x := y"})`, outcome.Compile, "submission 1: 1:6: undefined: y"},
 		{`farm.Submit(farm.Task{Source: "import \"net\""})`, outcome.NotAllowed, "submission 1: "},
 		{"for {\n\tfarm.Submit(farm.Task{Call: \"F\"})\n}", outcome.Limit, "submission 501: tasks that a task submits"},
+		{`for { farm.Send("a", "F") }`, outcome.Limit, "submission 2001: messages that a task sends"},
 		{`farm.Submit(farm.Task{})`, outcome.Invalid, "set Source, Call or Handler"},
 	} {
 		task := fmt.Sprint("a", i)

@@ -1,0 +1,141 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"syscall"
+
+	"farm/tasks"
+)
+
+// The scenario "loops" advances a program by one loop for each kind of kill. When a loop has begun, its
+// client dies, and then nodes die. The loop must end without a client. The same command must then find it,
+// and run no further round.
+
+const (
+	// loopCells is the approximate number of cells in one loop. It keeps the loop running until the kills.
+	loopCells = 200
+	// minLoopIterations times gradientPhases is the least number of rounds of a loop.
+	minLoopIterations = 2
+	// endlessRounds is the limit of a loop that ends by a vote.
+	endlessRounds = 1_000_000
+)
+
+// faultFunc injects a fault, and describes it.
+type faultFunc = func(context.Context, *run, *rand.Rand) (string, error)
+
+// loopRun is one run of a program.
+type loopRun struct {
+	clientJob
+	selection string
+	group     *tasks.View
+	rounds    int // of each loop
+	done      int // rounds of the earlier loops
+}
+
+// duringLoops returns the fault that runs a program, with one loop for each kill.
+func duringLoops(p loopProgram, kills ...faultFunc) faultFunc {
+	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+		l, err := beginProgram(ctx, x, p)
+		if err != nil {
+			return "", err
+		}
+		var killedIn []int
+		for _, kill := range kills {
+			round, err := l.loop(ctx, kill, r)
+			if err != nil {
+				return "", err
+			}
+			killedIn = append(killedIn, round)
+		}
+		return fmt.Sprintf("kills in the rounds %v of %d", killedIn, l.done), l.compare(ctx, p)
+	}
+}
+
+func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err error) {
+	contexts := x.scenario.contexts
+	l = &loopRun{clientJob: clientJob{x: x, name: fmt.Sprint(p.name, x.lastNumber.Add(1))}}
+	l.selection = fmt.Sprintf("%s-{0..%d}", l.name, contexts-1)
+	l.rounds = gradientPhases * max(loopCells/contexts/gradientPhases, minLoopIterations)
+	if l.group, err = l.farm().Select(ctx, l.selection); err != nil {
+		return nil, err
+	}
+	source := fmt.Sprintf(loopLibrary, blockWidth) + p.source + "begin()"
+	if _, err := l.group.WithMessages().Run(ctx, x.load.withEngine(tasks.Task{Source: source})); err != nil {
+		return nil, err
+	}
+	return l, os.MkdirAll(l.path(""), 0o700)
+}
+
+// loop runs one loop, and returns the round of the kill. The first loop ends by a vote.
+func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (killedIn int, err error) {
+	limit, agreed := l.rounds, 0
+	if l.done == 0 {
+		limit, agreed = endlessRounds, l.rounds
+	}
+	id, cell := fmt.Sprint(l.name, ".", l.done), fmt.Sprintf("round(%d, %d)", l.done, agreed)
+	args := []string{"exec", "--id", id, "--rounds", fmt.Sprint(limit), l.selection, cell}
+	if err := l.spawn(nil, args...); err != nil {
+		return 0, err
+	}
+	defer func() { _ = l.client.terminate(syscall.SIGKILL, stopLimit) }()
+	if killedIn, err = l.awaitRound(ctx, l.done+1+r.IntN(l.rounds/2)); err != nil {
+		return 0, err
+	}
+	if err := l.client.terminate(syscall.SIGKILL, stopLimit); err != nil {
+		return 0, err
+	}
+	if _, err := kill(ctx, l.x, r); err != nil {
+		return 0, err
+	}
+	l.done += l.rounds
+	if _, err := l.awaitRound(ctx, l.done); err != nil {
+		return 0, err
+	}
+	if err := l.spawn(nil, args...); err != nil {
+		return 0, err
+	}
+	if err := l.x.waitUntil(ctx, "the client ends", l.client.hasExited); err != nil {
+		return 0, err
+	}
+	if code, _ := l.client.exitStatus(); code != 0 {
+		return 0, l.clientError()
+	}
+	return killedIn, nil
+}
+
+// awaitRound waits until the first context has reached a round, and returns its present round. Each round
+// has its own time limit.
+func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err error) {
+	first := l.farm().Namespace(l.group.Names()[0])
+	for reached < goal && err == nil {
+		before := reached
+		err = l.x.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, before), func() bool {
+			return first.Get(ctx, "Done", &reached) == nil && reached > before
+		})
+	}
+	return reached, err
+}
+
+// compare compares the result with the result of one process.
+func (l *loopRun) compare(ctx context.Context, p loopProgram) error {
+	got, err := tasks.Gather[float64](ctx, l.group, "X")
+	if err != nil {
+		return err
+	}
+	want := p.alone(len(l.group.Names())*blockWidth, l.done)
+	if len(got) != len(want) {
+		return fmt.Errorf("%s has %d elements, and not %d", l.selection, len(got), len(want))
+	}
+	for i := range want {
+		if math.Float64bits(got[i]) != math.Float64bits(want[i]) || math.IsNaN(got[i]) {
+			l.x.violate(promiseOutcome, "%s: element %d is %v after %d rounds, but %v in one process", l.selection, i, got[i], l.done, want[i])
+			return nil
+		}
+	}
+	l.x.checked("%s: after %d rounds, each bit is as in one process", l.selection, l.done)
+	return nil
+}
