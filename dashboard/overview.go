@@ -15,12 +15,14 @@ import (
 const overviewWorkers = 12
 
 type overviewData struct {
-	Health   *clusterHealth
-	Workers  []tasks.WorkerStatus
-	Summary  *tasks.Overview // nil if the farm cannot provide it
-	Queues   paged[queueRow]
-	Jobs     []jobRow // the newest unfinished ones
-	MoreJobs bool
+	Health    *clusterHealth
+	Workers   []tasks.WorkerStatus
+	Summary   *tasks.Overview // nil if the farm cannot provide it
+	Queues    paged[queueRow]
+	Jobs      []jobRow // the newest unfinished ones
+	MoreJobs  bool
+	Loops     []*tasks.Loop // the first unfinished ones
+	MoreLoops int
 }
 
 type queueRow struct{ *tasks.QueueActivity }
@@ -82,6 +84,12 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	if d.Jobs, d.MoreJobs, err = unfinishedJobs(ctx, v); err != nil {
 		return nil, err
 	}
+	loops, err := cached(ctx, v.account, "loops", briefly, v.client.Loops)
+	if err != nil {
+		return nil, err
+	}
+	d.Loops = loops[:min(len(loops), PageRows)]
+	d.MoreLoops = len(loops) - len(d.Loops)
 	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return s, nil

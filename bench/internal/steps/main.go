@@ -27,7 +27,11 @@ import (
 type step struct {
 	Contexts, Runs int
 	Go             struct{ Setup, Step, Check string }
-	Method         struct {
+	// With Rounds, each run repeats the cell with its messages so many times: as a loop of the farm, or with
+	// Driven as a loop of this program.
+	Rounds int
+	Driven bool
+	Method struct {
 		Setup, Step string
 		Want        int
 		// With Batches, the namespaces have a deployment, and each run calls each of them so many times from each of AtOnce callers.
@@ -88,10 +92,7 @@ func (s step) measureCell(ctx context.Context, client *tasks.Client) (millisecon
 	if _, err := view.Exec(ctx, s.Go.Setup); err != nil {
 		return 0, err
 	}
-	milliseconds, err = s.median(func() error {
-		_, err := view.Exec(ctx, s.Go.Step)
-		return err
-	})
+	milliseconds, err = s.median(func() error { return s.runCell(ctx, view) })
 	if err != nil {
 		return 0, err
 	}
@@ -105,6 +106,21 @@ func (s step) measureCell(ctx context.Context, client *tasks.Client) (millisecon
 		}
 	}
 	return milliseconds, nil
+}
+
+// runCell is one run of a cell.
+func (s step) runCell(ctx context.Context, view *tasks.View) (err error) {
+	switch {
+	case s.Rounds == 0:
+		_, err = view.Exec(ctx, s.Go.Step)
+	case s.Driven:
+		for i := 0; i < s.Rounds && err == nil; i++ {
+			_, err = view.WithMessages().Exec(ctx, s.Go.Step)
+		}
+	default:
+		_, err = view.Step(ctx, tasks.Task{Source: s.Go.Step}, tasks.StepOptions{Rounds: s.Rounds})
+	}
+	return err
 }
 
 func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {

@@ -27,7 +27,7 @@ var gateChoices = map[string]choice{
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestExamplesOfVerbs", "TestNodeNamesLimits",
+		"TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
 	}},
@@ -49,7 +49,7 @@ var gateChoices = map[string]choice{
 	"farm/examples/tickets":       {except: []string{"TestLargeSale"}},
 	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter": {only: []string{
-		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors",
+		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestLoopOfANotebook", "TestMap", "TestOutputAndErrors",
 	}},
 	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},
 	"farm/internal/run/program/gobuild": {only: []string{

@@ -48,6 +48,8 @@ type notes struct {
 	// Remote is the last magic that has changed other namespaces, and RemoteAt the version at that time.
 	Remote   string `json:"remote,omitempty"`
 	RemoteAt uint64 `json:"remoteAt,omitempty"`
+	// RemoteStep has the arguments with which %undo takes that magic back, if it is %%px.
+	RemoteStep string `json:"remoteStep,omitempty"`
 }
 
 var errDamagedNotes = errors.New("the kernel's notes are damaged")

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"farm/engine/cell"
@@ -18,6 +20,7 @@ type pxOptions struct {
 	messages      bool
 	id, resume    string
 	retries, cpus int
+	rounds        int // 0 for a plain step
 	memory        int64
 }
 
@@ -27,6 +30,10 @@ func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	f.StringVar(&o.px.resume, "resume", "", "")
 	f.IntVar(&o.px.retries, "retries", 0, "")
 	f.IntVar(&o.px.cpus, "cpus", 0, "")
+	f.Func("rounds", "", func(text string) (err error) {
+		o.px.rounds, err = view.ParseRounds(text)
+		return err
+	})
 	f.Func("memory", "", func(text string) (err error) {
 		o.px.memory, err = resources.ParseSize(text)
 		return err
@@ -47,7 +54,11 @@ func (r *run) parallel(s step) error {
 	if err != nil {
 		return err
 	}
-	if err := r.noteChange(s, targets, choice); err != nil {
+	task := tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries, CPUs: o.cpus, Memory: o.memory}
+	if task.ID == "" && resumed == nil { // %undo names it
+		task.ID = tasks.NewID()
+	}
+	if err := r.noteChange(s, targets, choice, task.ID); err != nil {
 		return err
 	}
 	group := r.conn.View(targets...)
@@ -57,8 +68,7 @@ func (r *run) parallel(s step) error {
 	bar := r.out.progressBar()
 	defer bar.remove()
 	failures, ids := map[string]error{}, map[string]string{}
-	task := tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries, CPUs: o.cpus, Memory: o.memory}
-	report, err := group.Step(r.work, task, tasks.StepOptions{
+	options := tasks.StepOptions{
 		Cancel: true,
 		Resume: resumed,
 		Prepare: func(t *tasks.Task) error {
@@ -77,13 +87,26 @@ func (r *run) parallel(s step) error {
 				r.showLabelled(r.label(target), info)
 			}
 		},
-	})
-	if err == nil || report == nil {
+	}
+	if o.rounds > 0 { // a typo would leave a failed loop behind
+		task.Source = cell.Replacing(s.code)
+		if err := assist.CheckIn(r.work, r.conn, targets[0], "", task.Source); err != nil {
+			return r.explain(err, targets[0], s.code)
+		}
+		options.Prepare, options.Rounds = nil, o.rounds
+		options.Watch = func(l *tasks.Loop) { bar.set(int64(l.Done), int64(l.Rounds), view.LoopProgress(l)) }
+	}
+	report, err := group.Step(r.work, task, options)
+	if report == nil {
 		return err
+	}
+	r.showNotices(report)
+	if err == nil {
+		return nil
 	}
 	ofCells := r.forEach(targets, func(i int) error {
 		target := targets[i]
-		if id := ids[target]; id != "" {
+		if id := ids[target]; id != "" && o.rounds == 0 { // a loop needs its failed tasks
 			assist.RemoveTypo(r.wait, r.io, r.conn, id, failures[target])
 		}
 		return r.explain(failures[target], target, s.code)
@@ -93,20 +116,37 @@ func (r *run) parallel(s step) error {
 	} else if len(report.Messages.Failed) > 0 {
 		err = &cellError{kind: "error", message: "a message has failed"}
 	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
+		return err
+	}
 	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
 		choice = view.Selection(targets)
 	}
 	return o.withRemedy(err, report, choice)
 }
 
+// showNotices shows the notices of a step, and the end of a loop that has succeeded.
+func (r *run) showNotices(report *tasks.StepReport) {
+	for _, notice := range report.Notices {
+		r.io.Message("%s", notice)
+	}
+	if l := report.Loop; l != nil && l.State == tasks.Succeeded {
+		r.out.note("The %s.", view.LoopSummary(l))
+	}
+}
+
 // withRemedy adds to the error of a step where the step has taken effect, and how to complete it.
 func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
-	if len(report.Changed)+len(report.Unknown) == 0 && o.id == "" { // the user can simply run the cell again
+	hasEffects := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
+	if !hasEffects && o.id == "" { // the user can simply run the cell again
 		return err
 	}
 	line := "%%px"
 	if o.messages {
 		line += " --messages"
+	}
+	if o.rounds > 0 {
+		line += fmt.Sprint(" --rounds ", o.rounds)
 	}
 	if o.retries > 0 {
 		line += fmt.Sprint(" --retries ", o.retries)
@@ -117,10 +157,17 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	if o.memory > 0 {
 		line += " --memory " + resources.FormatSize(o.memory)
 	}
+	line += " --id " + report.ID
+	if resume := view.StepRest(report); resume != "" {
+		line += " --resume " + resume
+	}
+	state, purpose := view.StepEffects(report), "To complete the step"
+	if report.Loop != nil {
+		state, purpose = view.LoopSummary(report.Loop), "To continue the loop"
+	}
 	e := *describe(err)
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report.Messages.Failed)...)
-	lines = append(lines, view.StepEffects(report), "To complete the step, run the cell with this first line:",
-		fmt.Sprintf("%s --id %s --resume %s %s", line, report.ID, view.StepRest(report), choice))
+	lines = append(lines, state, purpose+", run the cell with this first line:", line+" "+choice)
 	e.text = strings.Join(lines, "\n")
 	return &e
 }

@@ -33,7 +33,8 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	if err != nil {
 		return err
 	}
-	if err := r.noteChange(s, targets, choice); err != nil {
+	r.warnOfVariableAsTarget(s, from, targets[0])
+	if err := r.noteChange(s, targets, choice, ""); err != nil {
 		return err
 	}
 	return r.forEach(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })

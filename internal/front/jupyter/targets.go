@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/types"
 	"maps"
 	"slices"
 	"strconv"
@@ -72,8 +73,9 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 	return targets, choice, nil
 }
 
-// noteChange notes that %%px, %scatter or %push is about to change the targets of a choice.
-func (r *run) noteChange(s step, targets []string, choice string) error {
+// noteChange notes that %%px, %scatter or %push is about to change the targets of a choice. Only %%px has
+// the ID of a step.
+func (r *run) noteChange(s step, targets []string, choice, stepID string) error {
 	info, err := r.show(r.work)
 	if err != nil {
 		return err
@@ -81,6 +83,10 @@ func (r *run) noteChange(s step, targets []string, choice string) error {
 	return r.changeNotes(r.work, func(n *notes) {
 		n.keepVersionsOf(info)
 		n.Targets, n.Remote, n.RemoteAt = choice, s.magic.name, info.Version
+		n.RemoteStep = ""
+		if stepID != "" {
+			n.RemoteStep = stepID + " " + choice
+		}
 		for _, target := range targets {
 			if !isEngineOf(r.name, target) && !slices.Contains(n.Named, target) {
 				n.Named = append(n.Named, target)
@@ -92,6 +98,24 @@ func (r *run) noteChange(s step, targets []string, choice string) error {
 			maps.DeleteFunc(n.Scattered, func(_, to string) bool { return to != choice })
 		}
 	})
+}
+
+// warnOfVariableAsTarget warns if a magic is about to create a namespace with the name of a variable. The
+// user of "%push dt xs" has probably meant two variables.
+func (r *run) warnOfVariableAsTarget(s step, from *scope, target string) {
+	if _, isVariable := from.pkg.Scope().Lookup(target).(*types.Var); !isVariable {
+		return
+	}
+	if _, err := r.conn.Namespace(target).Show(r.work); !errors.Is(err, tasks.ErrNotFound) {
+		return
+	}
+	n, err := r.notes(r.work)
+	if err != nil { // the magic reads them again, and reports the error
+		return
+	}
+	const text = `warning: %s takes one variable, so this line creates the namespace %s, and later %%%%px cells run there. ` +
+		`For two variables, use "%[1]s %[3]s %[4]s" and "%[1]s %[2]s"`
+	r.io.Message(text, s.magic.name, target, s.args[0], cmp.Or(n.Targets, defaultTargets))
 }
 
 // noteChoice makes a choice apply to later magics.

@@ -42,7 +42,10 @@ func (r *run) asOneChange(steps []step, do func() error) error {
 }
 
 // undo runs %undo.
-func (r *run) undo(step) error {
+func (r *run) undo(s step) error {
+	if len(s.args) > 0 {
+		return r.undoStep(s.args[0], s.args[1:])
+	}
 	info, err := r.show(r.work)
 	if err != nil {
 		return err
@@ -53,8 +56,11 @@ func (r *run) undo(step) error {
 	}
 	n.keepVersionsOf(info)
 	if n.Remote != "" && n.RemoteAt == info.Version {
-		return cmp.Or(r.changeNotes(r.work, func(n *notes) { n.Remote = "" }),
-			fmt.Errorf("%%undo cannot take back %s, which has changed other namespaces; another %%undo takes back the last change of the notebook's own namespace", n.Remote))
+		refusal := fmt.Errorf("%%undo cannot take back %s, which has changed other namespaces; another %%undo takes back the last change of the notebook's own namespace", n.Remote)
+		if n.RemoteStep != "" {
+			refusal = fmt.Errorf(`%w. To take back the step, name it: "%%undo %s"`, refusal, n.RemoteStep)
+		}
+		return cmp.Or(r.changeNotes(r.work, func(n *notes) { n.Remote = "" }), refusal)
 	}
 	from := cmp.Or(n.Restored[info.Version], info.Version)
 	to, known := n.Before[from]
@@ -81,6 +87,20 @@ func (r *run) undo(step) error {
 		n.Restored[after.Version] = cmp.Or(n.Restored[to], to)
 		n.setInferred(after.Version, n.inferredAt(to))
 	})
+}
+
+// undoStep takes back a step of %%px. args is as for findTargets.
+func (r *run) undoStep(id string, args []string) error {
+	targets, _, err := r.findTargets(r.work, r.conn, args)
+	if err != nil {
+		return err
+	}
+	ctx := remark.To(r.wait, func(text string) { r.out.note("%s", text) })
+	restored, err := r.conn.View(targets...).Undo(ctx, id)
+	if err == nil || len(restored) > 0 {
+		r.out.note("Took back step %s, and restored %d of %d namespaces.", id, len(restored), len(targets))
+	}
+	return err
 }
 
 // differenceText names the variables and declarations that differ between two versions.

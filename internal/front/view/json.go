@@ -249,6 +249,7 @@ type StatusJSON struct {
 	FileRoom     int64         `json:"file_room,omitempty" about:"bytes of programs and files that the farm can still store"`
 	RestoredFrom string        `json:"restored_from,omitempty" about:"time of the backup from which the farm was created"`
 	Problems     []ProblemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
+	Loops        []LoopJSON    `json:"loops,omitempty" about:"loops that run, have failed or are stopped; task show and task wait print the same fields for the ID of a loop"`
 
 	Retention *RetentionJSON `json:"retention,omitempty" about:"how long finished tasks without --keep really stay"`
 }

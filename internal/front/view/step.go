@@ -60,12 +60,22 @@ func StepEffects(r *tasks.StepReport) string {
 // NoNamespaces is the value of --resume for a step of which only messages are left. No namespace has this name.
 const NoNamespaces = "{}"
 
-// StepRest returns the value of --resume that completes a step.
+// StepRest returns the value of --resume that completes a step, or "" for a loop that has not failed.
 func StepRest(r *tasks.StepReport) string {
+	if r.Loop != nil && r.Loop.State != tasks.Failed {
+		return ""
+	}
 	if len(r.Unchanged)+len(r.Unknown) == 0 {
 		return NoNamespaces
 	}
 	return Selection(slices.Concat(r.Unchanged, r.Unknown))
+}
+
+// IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work. No
+// interface may then advise --resume, which would complete the earlier step with other code.
+func IsIDConflict(err error) bool {
+	_, hasRun := errors.AsType[*tasks.TaskError](err)
+	return !hasRun && errors.Is(err, tasks.ErrConflict)
 }
 
 // Resumed returns the view for a value of --resume, or nil if that is empty.
@@ -107,14 +117,22 @@ func FailedMessages(failed []*tasks.NamespaceError) (lines []string) {
 	return lines
 }
 
-// MessageWarning returns one line for the reader of namespaces whose messages are due or have failed, or "". The line suggests the
-// given command for running steps. The warning is only advice, so the function fails only if the farm does not answer.
+// MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or with due or failed messages, or "".
+// The line suggests the given command for running steps. The warning is only advice, so the
+// function fails only if the farm does not answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
 	m, err := v.Messages(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {
 		return "", err
 	}
+	if len(m.Loops) > 0 {
+		const text = `warning: loop %s has not ended, so the values can be from different rounds; "farm task wait %[1]s" waits for it`
+		return fmt.Sprintf(text, m.Loops[0]), nil
+	}
 	var facts []string
+	if m.Cells > 0 {
+		facts = append(facts, fmt.Sprintf("a step is unfinished in %d of %d namespaces", m.Cells, len(v.Names())))
+	}
 	if m.Due > 0 {
 		facts = append(facts, fmt.Sprintf("messages are due in %d of %d namespaces", m.Due, len(v.Names())))
 	}
@@ -124,6 +142,9 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 	}
 	if len(facts) == 0 {
 		return "", nil
+	}
+	if m.Due+len(m.Failed) == 0 {
+		return "warning: " + facts[0] + ", whose values can be from before that step", nil
 	}
 	return fmt.Sprintf(`warning: %s; with "%s --messages", a step waits for its messages and reports their errors`, strings.Join(facts, ", and "), command), nil
 }

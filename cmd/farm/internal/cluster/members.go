@@ -25,7 +25,7 @@ func (a *actions) nodeLsCommand() *cli.Command {
 				}
 				return nil
 			}
-			return a.showHealth(c, func(s *tasks.Status) error {
+			return a.showHealth(c, (*connect.Connection).Status, func(s *tasks.Status) error {
 				if c.Bool("json") {
 					return print(view.Status(s).Nodes)
 				}

@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/base/text"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/work/label"
@@ -43,12 +45,52 @@ func (a *actions) statusCommand() *cli.Command {
 		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
 			"code 3.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			return a.showHealth(c, func(s *tasks.Status) error {
-				return a.io.PrintObject(c.Bool("json"), view.Status(s), func() { a.showStatus(s) })
+			var loops []*tasks.Loop
+			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
+				s, err := conn.Status(ctx)
+				if err == nil {
+					loops, err = conn.Loops(ctx)
+				}
+				return s, err
+			}
+			return a.showHealth(c, read, func(s *tasks.Status) error {
+				return a.printStatus(s, loops, c.Bool("json"))
 			}, func(views []tasks.NodeView) error {
 				return a.io.PrintObject(c.Bool("json"), view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
 			})
 		}),
+	}
+}
+
+func (a *actions) printStatus(s *tasks.Status, loops []*tasks.Loop, asJSON bool) error {
+	object := view.Status(s)
+	for _, l := range loops {
+		object.Loops = append(object.Loops, view.Loop(l))
+	}
+	return a.io.PrintObject(asJSON, object, func() {
+		a.showStatus(s)
+		a.showLoops(object.Loops)
+	})
+}
+
+// maxStatusLoops is the largest number of loops that "farm status" prints as text.
+const maxStatusLoops = 20
+
+// maxGroupText is the greatest length of a loop's group in that list, in bytes.
+const maxGroupText = 60
+
+func (a *actions) showLoops(list []view.LoopJSON) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintln(a.io.Out)
+	t := a.io.Table("LOOP", "STATE", "DONE", "ROUNDS", "NAMESPACES")
+	for _, l := range list[:min(len(list), maxStatusLoops)] {
+		t.Row(l.ID, l.State, l.Done, l.Rounds, text.Clip(l.Namespaces, maxGroupText))
+	}
+	t.Print()
+	if n := len(list) - maxStatusLoops; n > 0 {
+		fmt.Fprintf(a.io.Out, "and %d more: farm status --json\n", n)
 	}
 }
 

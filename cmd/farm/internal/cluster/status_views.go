@@ -24,10 +24,13 @@ const (
 	viewsTime   = 1500 * time.Millisecond // time for the views of all nodes together
 )
 
+// statusReader is Connection.Status, or a function that also reads further facts.
+type statusReader func(*connect.Connection, context.Context) (*tasks.Status, error)
+
 // showHealth connects, and calls confirmed with the status of the cluster. If no majority
 // confirms a status in time, it calls unconfirmed with the views of the single nodes, and
 // returns tasks.ErrUnavailable.
-func (a *actions) showHealth(c *cli.Context, confirmed func(*tasks.Status) error, unconfirmed func([]tasks.NodeView) error) error {
+func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*tasks.Status) error, unconfirmed func([]tasks.NodeView) error) error {
 	ctx, cancel := context.WithCancel(c.Context)
 	defer cancel()
 	type answer struct {
@@ -40,7 +43,7 @@ func (a *actions) showHealth(c *cli.Context, confirmed func(*tasks.Status) error
 			got <- answer{nil, err}
 			return
 		}
-		s, err := conn.Status(ctx)
+		s, err := read(conn, ctx)
 		got <- answer{s, err}
 	}
 	var addrs []string

@@ -21,7 +21,7 @@ import (
 )
 
 // callFlags are the flags of "farm submit" that "farm call" has too.
-const callFlags = "id unique unique-while resume detach messages delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
+const callFlags = "id unique unique-while resume detach messages rounds delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
 
 func (a *actions) callCommand() *cli.Command {
 	var o submitOptions

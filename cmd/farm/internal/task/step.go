@@ -21,6 +21,7 @@ import (
 // stepOptions are the options that "farm exec" and "farm submit" share.
 type stepOptions struct {
 	messages bool
+	rounds   int // 0 for a plain step
 	resume   string
 	detach   bool
 	json     bool
@@ -38,6 +39,9 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 			Usage: "also wait for the messages that the code sends, and for their messages, and fail if one of them fails. Timers do not count"},
 		&cli.StringFlag{Name: "resume", Destination: &o.resume,
 			Usage: "complete the step with this --id in `NAMESPACES`, or with {} only its messages. A step that fails prints the whole command"},
+		&cli.GenericFlag{Name: "rounds", Value: cmdline.Setter(o.setRounds),
+			Usage: "let the farm repeat the step with its messages `N` times, or until all namespaces call farm.VoteToStop. " +
+				"This loop outlives the command, and Ctrl-C stops it between two rounds. The same command with the same --id continues it"},
 	}
 }
 
@@ -70,12 +74,16 @@ func isSwitch(flags []cli.Flag, name string) bool {
 
 // isStep reports whether the command runs a step, and not a single task.
 func (o *stepOptions) isStep(selection string) bool {
-	return tasks.IsSelection(selection) || o.messages || o.resume != ""
+	return tasks.IsSelection(selection) || o.messages || o.resume != "" || o.rounds > 0
 }
 
 // completion returns the command that completes a step.
 func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
-	words := slices.Concat([]string{"farm", o.verb, "--id", report.ID, "--resume", view.StepRest(report)}, o.kept)
+	words := []string{"farm", o.verb, "--id", report.ID}
+	if resume := view.StepRest(report); resume != "" {
+		words = append(words, "--resume", resume)
+	}
+	words = append(words, o.kept...)
 	args := slices.Clone(o.args)
 	if o.verb != "submit" {
 		args[0] = selection
@@ -98,7 +106,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if err != nil {
 		return err
 	}
-	if o.messages {
+	if o.messages && o.rounds == 0 {
 		group = group.WithMessages()
 	}
 	resumed, err := view.Resumed(ctx, conn.Client, o.resume)
@@ -109,6 +117,9 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	out.alone = len(group.Names()) == 1
 	out.typos.SetLimit(parallelRemovals)
 	t.Namespace = ""
+	if o.rounds > 0 {
+		return out.runLoop(ctx, group, resumed, t)
+	}
 
 	var line atomic.Pointer[string]
 	line.Store(new(""))
@@ -133,6 +144,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if report == nil {
 		return err
 	}
+	out.showNotices(report)
 	if o.detach {
 		a.farm.WarnLocalFarmStops(conn)
 	}
@@ -148,13 +160,19 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	return err
 }
 
+func (s *stepOutput) showNotices(report *tasks.StepReport) {
+	for _, notice := range report.Notices {
+		s.io.Message("%s", notice)
+	}
+}
+
 // reportIncomplete says where a step has taken effect, and how to complete it.
 func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.View, hasOwnID bool) {
 	for _, line := range view.FailedMessages(report.Messages.Failed) {
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", view.StepEffects(report))
-	if s.hasConflict() { // the command would complete the earlier step with other code
+	if slices.ContainsFunc(s.failed, view.IsIDConflict) {
 		return
 	}
 	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -79,7 +78,7 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		console.Prefixed(s.io.Err, prefix, info.Stderr)
 	}
 	failure, failed := errors.AsType[*tasks.TaskError](info.Err())
-	if failed && o.verb == "exec" {
+	if failed && o.verb == "exec" && o.rounds == 0 { // a loop needs its failed tasks
 		s.typos.Go(func() error {
 			assist.RemoveTypo(ctx, s.io, s.conn.Client, info.ID, failure)
 			return nil
@@ -119,14 +118,6 @@ func (s *stepOutput) showRepeated() {
 func (s *stepOutput) end() {
 	_ = s.typos.Wait() // its functions return no errors
 	s.showRepeated()
-}
-
-// hasConflict reports whether the farm has refused a task, because its ID belongs to other work.
-func (s *stepOutput) hasConflict() bool {
-	return slices.ContainsFunc(s.failed, func(err error) bool {
-		_, hasRun := errors.AsType[*tasks.TaskError](err)
-		return !hasRun && errors.Is(err, tasks.ErrConflict)
-	})
 }
 
 func hasOutput(info *tasks.Info) bool {

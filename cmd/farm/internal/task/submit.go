@@ -130,7 +130,7 @@ func (o *submitOptions) validate() error {
 		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
 	}
 	if o.isStep(t.Namespace) && t.Namespace == "" {
-		return cmdline.UsageErrorf("submit: --messages and --resume need --ns")
+		return cmdline.UsageErrorf("submit: --messages, --rounds and --resume need --ns")
 	}
 	if tasks.IsSelection(t.Namespace) && t.Unique.Key != "" {
 		return cmdline.UsageErrorf("%s: only one task can hold a unique key, so --unique needs a single namespace", o.verb)

@@ -136,10 +136,15 @@ func (a *actions) resultText(i *tasks.Info) string {
 func (a *actions) taskShowCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a task", UsageText: "farm task show [flags] ID", Flags: cmdline.ClientFlags(),
+		Description: "For the ID of a loop, which is a step with --rounds, show its state and its progress.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			i, err := conn.Get(ctx, args[0])
 			if err != nil {
-				return err
+				l, err := loopInstead(ctx, conn, args[0], err)
+				if err != nil {
+					return err
+				}
+				return a.showLoop(l, c.Bool("json"))
 			}
 			var process view.ProcessJSON
 			if i.Kind == string(kinds.Program) || i.Kind == string(kinds.Command) {
@@ -252,7 +257,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 	return &cli.Command{
 		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
 		Description: "For the function main of a program, print its output. The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
-			"created, if it was submitted with --out-dir or --keep-files.",
+			"created, if it was submitted with --out-dir or --keep-files. For the ID of a loop, wait until it has ended, failed or stopped.",
 		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), &cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
@@ -273,6 +278,10 @@ func (a *actions) taskWaitCommand() *cli.Command {
 				i, err := conn.Wait(ctx, args[0])
 				var failure *tasks.TaskError
 				if err != nil && !errors.As(err, &failure) {
+					_, err := loopInstead(ctx, conn, args[0], err)
+					if err == nil {
+						return a.waitForLoop(ctx, conn, args[0], c.Bool("json"))
+					}
 					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
 					return err
 				}

@@ -27,6 +27,7 @@ type bulkVerb struct {
 	defaultStates            string // the states that a filter selects without --state, as text
 	changeSelected           func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
 	changeOne                func(*connect.Connection, context.Context, string) (*tasks.Info, error)
+	changeLoop               loopChange
 	flags                    []cli.Flag // besides those that select tasks
 	inOrder                  bool       // the change of a task can depend on the change of an earlier one
 }
@@ -39,7 +40,7 @@ func (a *actions) taskRetryCommand() *cli.Command {
 			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once.\n\n" +
 			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
 			"No selection retries a call of a token with the role call.",
-		changeSelected: a.retrySelected, changeOne: a.retryTask, inOrder: true})
+		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: refuseRetryOfLoop, inOrder: true})
 }
 
 // retrySelected retries a selection of tasks, and then tells the user about the answers in it.
@@ -74,8 +75,8 @@ func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id st
 
 func (a *actions) taskCancelCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "cancel", usage: "cancel tasks", participle: "cancelled", states: []tasks.State{tasks.Queued, tasks.Running}, defaultStates: "queued or running",
-		description:    "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged.",
-		changeSelected: (*connect.Connection).CancelAll, changeOne: (*connect.Connection).Cancel})
+		description:    "A queued task is cancelled at once, and a running one is stopped. Finished tasks stay unchanged. The ID of a loop stops it after its present round.",
+		changeSelected: (*connect.Connection).CancelAll, changeLoop: stopLoop, changeOne: (*connect.Connection).Cancel})
 }
 
 // parkedStates are the states in which a task can be retried and removed.
@@ -132,6 +133,10 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				}
 				return each(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
 					i, err := b.changeOne(conn, ctx, id)
+					l, err := loopInstead(ctx, conn, id, err)
+					if l != nil {
+						return a.changeLoop(ctx, conn, b.changeLoop, l, c.Bool("json"))
+					}
 					if err != nil || i == nil || !c.Bool("json") {
 						return nil, err
 					}

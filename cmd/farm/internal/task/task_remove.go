@@ -19,7 +19,7 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 		description: "Without this command, farm removes tasks at the end of their retention period (--keep). A task runs again if its ID is submitted " +
 			"after its removal, so succeeded tasks need --force. There are two exceptions. The command removes a succeeded task that has created files, " +
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
-			"the tasks that have no --keep.",
+			"the tasks that have no --keep. The ID of a loop ends it for good.",
 		flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove succeeded tasks, with their results and the protection of their IDs", Destination: &force}},
 		changeSelected: func(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
 			switch {
@@ -29,6 +29,9 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 				return a.removeSucceeded(ctx, conn, f)
 			}
 			return conn.DropAll(ctx, f)
+		},
+		changeLoop: func(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
+			return nil, removeLoop(ctx, conn, l, force)
 		},
 		changeOne: func(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
 			if force {

@@ -1,0 +1,97 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
+	"farm/tasks"
+)
+
+func (o *stepOptions) setRounds(text string) (err error) {
+	o.rounds, err = view.ParseRounds(text)
+	return err
+}
+
+// showRounds shows the progress of a loop on a terminal, until the first call of end.
+func (a *actions) showRounds() (watch func(*tasks.Loop), end func()) {
+	var line atomic.Pointer[string]
+	line.Store(new(""))
+	bar := a.io.Progress(func() string { return *line.Load() })
+	watch = func(l *tasks.Loop) {
+		line.Store(new(console.Bar(int64(l.Done), int64(l.Rounds)) + " " + console.Visible(view.LoopProgress(l))))
+	}
+	return watch, sync.OnceFunc(bar.End)
+}
+
+// runLoop starts, finds or continues a loop, and shows the results of its last round.
+func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t tasks.Task) error {
+	o := s.options
+	if isCell := t.Source != "" && t.Call == ""; isCell { // a typo would leave a failed loop behind
+		if err := s.src.CheckIn(ctx, s.conn, group.Names()[0]); err != nil {
+			return work.TaskEnd(s.io, s.src, nil, err, "")
+		}
+	}
+	watch, endBar := s.showRounds()
+	cmdline.NeedsCleanup(ctx)
+	report, err := group.Step(ctx, t, tasks.StepOptions{
+		Rounds: o.rounds,
+		Detach: o.detach,
+		Cancel: !o.detach,
+		Resume: resumed,
+		Watch:  watch,
+		Result: func(ns string, info *tasks.Info, err error) {
+			endBar()
+			if !o.detach {
+				s.add(ctx, ns, info, err)
+			}
+		},
+	})
+	endBar()
+	s.end()
+	if report == nil {
+		return err
+	}
+	s.showNotices(report)
+	switch {
+	case err != nil:
+		return s.reportUnfinishedLoop(report, group, err)
+	case o.detach:
+		s.farm.WarnLocalFarmStops(s.conn)
+		return s.showSubmitted(&tasks.Submitted{ID: report.ID}, t.Call, o.json)
+	}
+	s.io.Message("%s", view.LoopSummary(report.Loop))
+	return cmdline.ReportedFailures(len(group.Names()), s.failed)
+}
+
+// reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the error of
+// the command.
+func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
+	l := report.Loop
+	for _, line := range view.FailedMessages(report.Messages.Failed) {
+		s.io.Message("%s", line)
+	}
+	s.io.Message("%s", view.LoopSummary(l))
+	command := s.options.completion(report, view.Selection(group.Names()))
+	switch {
+	case l.State == tasks.Succeeded:
+	case l.State == tasks.Running && !l.Stopping:
+		s.io.Message("it continues without this command; to wait for it: farm task wait %s", l.ID)
+	default:
+		s.io.Message("to continue the loop: %s", command)
+	}
+	if l.State != tasks.Failed {
+		return err
+	}
+	s.io.Message("to give it up: farm task remove %s", l.ID)
+	if _, isShown := errors.AsType[*tasks.TaskError](err); isShown && len(s.failed)+len(report.Messages.Failed) > 0 {
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	return err
+}

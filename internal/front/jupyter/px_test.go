@@ -1,0 +1,28 @@
+package jupyter
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestLoopOfANotebook(t *testing.T) {
+	c := open(t)
+	c.run("%%px lo{0..1}\nimport \"farm\"\nn := 0")
+	c.fails("%%px --rounds 0\nn++", "number of rounds")
+	c.fails("%%px --rounds 4 --id lo\nm++", "undefined: m")
+	const line = "%%px --rounds 4 --id lo --resume {} lo{0..1}"
+	c.fails("%%px --rounds 4 --id lo\nn += 2 / (3 - farm.Round())", "divide by zero", "failed in round 3 of 4", line)
+	c.run("%pull ns = n", "loop lo has not ended")
+	c.run(line+"\nn += farm.Round()\nn", "[lo0] 10", "[lo1] 10", "ended after round 4")
+
+	c.run("%%px\nn++")
+	advice := c.fails("%undo", "cannot take back %%px").text()
+	c.run(regexp.MustCompile(`%undo \S+ lo\{0..1\}`).FindString(advice), "restored 2 of 2")
+	c.run("%%px --id look\nn", "[lo0] 10", "[lo1] 10")
+	if text := c.fails("%%px --id look\nn--", "look").text(); strings.Contains(text, "--resume lo") {
+		t.Errorf("the advice would complete the step with other code: %s", text)
+	}
+
+	c.run("dt, speeds := 1, []int{2}\n%push dt speeds", "creates the namespace speeds", `"%push dt lo{0..1}" and "%push speeds"`)
+}

@@ -1,0 +1,69 @@
+package view
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"farm/tasks"
+)
+
+// LoopJSON is a step with rounds.
+type LoopJSON struct {
+	ID         string `json:"id" about:"ID of the loop"`
+	State      string `json:"state" about:"running, succeeded, failed, or cancelled for a stopped loop, which can continue"`
+	Namespaces string `json:"namespaces" about:"its group, as a selection"`
+	Rounds     int    `json:"rounds" about:"greatest number of rounds"`
+	Done       int    `json:"done" about:"number of complete rounds"`
+	Agreed     bool   `json:"agreed" about:"whether all namespaces have voted to stop"`
+	Stopping   bool   `json:"stopping" about:"whether the loop stops after the present round"`
+	Problem    string `json:"problem,omitempty" about:"reason why the loop has failed or waits"`
+	Started    string `json:"started" about:"time of its start"`
+	Changed    string `json:"changed" about:"time of its last progress"`
+}
+
+// Loop returns the JSON of a loop.
+func Loop(l *tasks.Loop) LoopJSON {
+	return LoopJSON{
+		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces),
+		Rounds: l.Rounds, Done: l.Done, Agreed: l.Agreed, Stopping: l.Stopping,
+		Problem: l.Problem, Started: Time(l.Started), Changed: Time(l.Changed),
+	}
+}
+
+// ParseRounds reads the value of --rounds. It refuses 0, which would run a plain step once.
+func ParseRounds(text string) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 {
+		return 0, errors.New("is not a number of rounds, such as 1 or 1000")
+	}
+	return n, nil
+}
+
+// LoopProgress returns the text beside the bar of a loop's rounds.
+func LoopProgress(l *tasks.Loop) string {
+	switch {
+	case l.Problem != "":
+		return "rounds; " + l.Problem
+	case l.Stopping:
+		return "rounds; the loop stops after this round"
+	}
+	return "rounds of loop " + l.ID
+}
+
+// LoopSummary returns one line with the state of a loop.
+func LoopSummary(l *tasks.Loop) string {
+	switch {
+	case l.State == tasks.Failed:
+		return fmt.Sprintf("loop %s has failed in round %d of %d", l.ID, l.Done+1, l.Rounds)
+	case l.State == tasks.Cancelled:
+		return fmt.Sprintf("loop %s has stopped after round %d of %d", l.ID, l.Done, l.Rounds)
+	case l.State == tasks.Succeeded && l.Agreed:
+		return fmt.Sprintf("loop %s has ended after round %d, in which all namespaces voted to stop", l.ID, l.Done)
+	case l.State == tasks.Succeeded:
+		return fmt.Sprintf("loop %s has ended after round %d of %d", l.ID, l.Done, l.Rounds)
+	case l.Stopping:
+		return fmt.Sprintf("loop %s will stop after round %d of %d", l.ID, l.Done+1, l.Rounds)
+	}
+	return fmt.Sprintf("loop %s runs round %d of %d", l.ID, l.Done+1, l.Rounds)
+}
