@@ -22,6 +22,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		newest          uint64
 		aside           = map[asideWorker]int{}
 		backupAge       = math.Inf(1)
+		loops           = map[scheduler.TaskState]int{}
 	)
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
@@ -31,6 +32,9 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		retention = state.RealRetention(now)
 		if taken := state.LastBackup(); taken != 0 {
 			backupAge = seconds(now + state.Shift - taken)
+		}
+		for _, l := range state.Loops(nil) {
+			loops[l.State]++
 		}
 		for _, w := range state.Workers() {
 			for _, a := range state.SetAsideFor(w) {
@@ -62,6 +66,9 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		for state, n := range map[string]int{"busy": c.busy, "free": c.free, "draining": c.draining} {
 			s.Gauge("farm_slots", "Slots of workers: busy, free or draining.", float64(n), "kind", kind, "state", state)
 		}
+	}
+	for _, state := range []scheduler.TaskState{scheduler.Running, scheduler.Failed, scheduler.Cancelled} {
+		s.Gauge("farm_loops", "Loops that are running, failed or cancelled.", float64(loops[state]), "state", state.String())
 	}
 	for a, n := range aside {
 		s.Gauge("farm_worker_set_aside", "Jobs, handlers and kinds of work for which a worker is set aside.", float64(n), "worker", a.id, "cause", a.cause)
