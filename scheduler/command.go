@@ -106,10 +106,11 @@ const (
 	cmdDetach           = 176
 	cmdDeployService    = 179 // Deploy with the fields of the level services
 	cmdFollowing        = 188 // ID of an earlier task, then the Submit to which it belongs
-	cmdAwaited          = 192 // nothing, then a Submit with Awaited
+	cmdExtended         = 192 // tagged fields, then the command to which they belong; see command_extension.go
 	cmdHear             = 193
-	cmdUnreported       = 194 // nothing, then a Submit with Unreported
-	cmdNewest           = cmdUnreported
+	cmdOpenStep         = 200
+	cmdChangeStep       = 201
+	cmdNewest           = cmdChangeStep
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -132,6 +133,8 @@ type Submit struct {
 	Awaited bool
 	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs feature level 9.
 	Unreported bool
+	// Step is the ID of the plain step whose cell the task is. It needs feature level 9, unless it is empty.
+	Step string
 
 	tie       *tie // not encoded, see tiedSubmits
 	scheduled bool // not encoded: a schedule submits the task
@@ -225,6 +228,8 @@ type Complete struct {
 	// need feature level 8, see task_ties.go.
 	Timers  []TimerChange
 	Replies []string
+	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
+	VotesToStop bool
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -355,11 +360,7 @@ func (c *FoundCluster) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Submit) AppendTo(b []byte) []byte {
-	if c.Awaited {
-		b = append(b, cmdAwaited)
-	} else if c.Unreported {
-		b = append(b, cmdUnreported)
-	}
+	b = c.appendExtension(b)
 	if c.Follows != "" {
 		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
 	}
@@ -390,6 +391,7 @@ func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, 
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
 	if c.Condition != (Condition{}) {
 		b = c.Condition.append(append(b, cmdConditioned))
 	}
@@ -626,10 +628,10 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 // DecodeCommand reads one command. Its byte slices refer to the input of r. Errors:
 // wire.ErrCorrupt, or *VersionError for an unknown type.
 func DecodeCommand(r *wire.Reader) (Command, error) {
-	return decodeCommand(r, r.Byte())
+	return decodeExtensible(r, r.Byte())
 }
 
-// decodeCommand is DecodeCommand after the type byte.
+// decodeCommand reads a command without an extension, after its type byte.
 func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 	var c Command
 	switch t {
@@ -664,8 +666,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		}
 	case cmdCounted:
 		return decodeCounted(r)
-	case cmdAwaited, cmdUnreported:
-		return decodeAwaited(r, t)
+	case cmdExtended:
+		return nil, wire.ErrCorrupt
 	case cmdFollowing:
 		return decodeFollowing(r)
 	case cmdParts:
@@ -692,6 +694,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeConditioned(r)
 	case cmdAs:
 		return readAs(r)
+	case cmdOpenStep:
+		return readOpenStep(r)
 	case cmdRaiseLevel:
 		return readRaiseLevel(r)
 	default:
@@ -714,6 +718,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &Hear{ID: r.String(), Order: r.Uint()}
 	case cmdDetach:
 		return &Detach{ID: r.String()}
+	case cmdChangeStep:
+		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:
 		return &Cancel{ID: r.String()}
 	case cmdReplace:
