@@ -26,6 +26,12 @@ const notForUsers = "It is not meant for users."
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
+	"the nodes record, repeat and show steps": {
+		"scheduler.OpenStep", "scheduler.ChangeStep", "scheduler.StepChange", "scheduler.SealStep", "scheduler.StopStep", "scheduler.UndoStep",
+		"scheduler.RemoveStep", "scheduler.UndoBody", "scheduler.Submit.Step", "scheduler.Complete.VotesToStop", "scheduler.StepInfo",
+		"scheduler.StepDetails", "scheduler.State.StepInfo", "scheduler.State.StepDetails", "scheduler.State.Loops", "scheduler.State.StepsIn",
+		"scheduler.State.RoundOf",
+	},
 	"a worker tells a cell its place in a step, and reports its vote": {
 		"namespace.TaskInfo.Round", "namespace.TaskInfo.Group", "namespace.TaskInfo.Position", "namespace.RunResult.VotesToStop",
 	},

@@ -202,6 +202,12 @@ var limitTables = []struct {
 		{"causes of a [slow step](slow.md) that one attempt records", "internal/wire/changes.MaxWholes", "number"},
 		{"names and patterns in a [group](groups.md)", "internal/work/group.MaxNames", "number"},
 		{"patterns in a group that filters a list", "internal/work/group.MaxPatterns", "number"},
+		{"rounds of a [loop](steps.md#loops)", "scheduler.maxRounds", "number"},
+		{"loops that run, have failed or are stopped", "scheduler.maxOpenLoops", "number"},
+		{"unfinished steps", "scheduler.maxOpenSteps", "number"},
+		{"records of finished steps, and separately of loops; the oldest go first", "scheduler.maxClosedStepBytes", "bytes"},
+		{"steps that can be undone", "scheduler.maxTrailSteps", "number"},
+		{"replaced values in chunks that a namespace keeps for them", "scheduler.MaxPastBytes", "bytes"},
 	}},
 	{"Security", []limit{
 		{"tokens", "scheduler.MaxTokens", "number"},

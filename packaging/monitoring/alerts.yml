@@ -111,7 +111,7 @@ groups:
           description: "Remove unused objects, submit more slowly, or split the namespace or the farm."
 
       - alert: FarmWorkStopped
-        expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job|lost"}) > 0
+        expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job|loop|lost"}) > 0
         for: 5m
         labels:
           severity: critical
