@@ -19030,7 +19030,7 @@ type Step struct {
 	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
 	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
-	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded, but not the cell
+	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the cell
 	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
 	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
 	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100

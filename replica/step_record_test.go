@@ -40,6 +40,15 @@ func testLateCell(x teller) {
 	x.wantNotice(v, task, tasks.StepOptions{}, "has changed late1 since")
 }
 
+func testOvertakenCell(x teller) {
+	v := x.group("over0", "over1")
+	x.exec("over0", "d = 1", "")
+	if x.step(v, "over", `Divide(); farm.Send("over1", "Add")`) == nil {
+		x.t.Fatal("the step has succeeded")
+	}
+	x.wantNotice(v, tasks.Task{ID: "over", Source: "n++"}, tasks.StepOptions{Resume: x.View("over1")}, "in over1, messages of step over")
+}
+
 func testResumedOptions(x teller) {
 	v := x.group("slow")
 	task := tasks.Task{ID: "slow", Source: `farm.Submit(farm.Task{ID: "nap", Namespace: "slow", Source: "Pass(0); Divide()"})`}

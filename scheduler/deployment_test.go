@@ -67,7 +67,7 @@ func (s *bank) report(id string, c Complete) Code {
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
 		s.t.Error(err)
 	}
-	if code, _ := s.state.Task(id).Refusal(); code != 0 {
+	if code, _ := x.Refusal(); code != 0 {
 		return code
 	}
 	return OK

@@ -10,7 +10,7 @@ type StepInfo struct {
 	Began, Active int64   // log times
 	Cells         int     // live ones, like Messages
 	Messages      int
-	Alone, Undone bool // with Alone, the first cell has the ID of the step
+	Undone        bool
 
 	// These fields describe a loop.
 	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
@@ -25,7 +25,7 @@ type StepDetails struct {
 	StepInfo
 	CellIDs   []string      // in a loop, of the newest round
 	Succeeded []int         // the cell of a plain step has succeeded
-	Overtaken []int         // a message has succeeded, but not the cell
+	Overtaken []int         // a message has succeeded before the cell
 	Changed   []int         // an undo must restore the namespace
 	Reset     []int         // it was set, restored or removed after the step had changed it
 	Obstacles []string      // by position: the reason against an undo, or empty
@@ -46,7 +46,7 @@ func (s *State) StepInfo(id string, token *Token) *StepInfo {
 
 func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
-		Cells: x.cells, Messages: x.live - x.cells, Alone: x.alone, Undone: x.undone,
+		Cells: x.cells, Messages: x.live - x.cells, Undone: x.undone,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal}
 }
@@ -79,13 +79,10 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	if x == nil || !token.seesStep(x) {
 		return nil
 	}
-	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded)}
+	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
 	for i, flags := range x.members {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
-		if flags&(cellOvertaken|cellSucceeded) == cellOvertaken {
-			v.Overtaken = append(v.Overtaken, i)
-		}
 		if flags&memberChanged != 0 && s.namespaces.getOrEmpty(x.group[i]).Exists() {
 			v.Changed = append(v.Changed, i)
 		}

@@ -258,8 +258,10 @@ func (s *State) leaveStep(t *TaskRecord) {
 	case x.isLoop() || !isMember || t.State != Succeeded:
 	case t.isCell():
 		x.members[position] |= cellSucceeded
-	case x.members[position]&cellSucceeded == 0 && s.tasks[x.cellID(0, position)] == nil:
-		x.members[position] |= cellOvertaken
+	case x.members[position]&cellSucceeded == 0:
+		if cell := s.tasks[x.cellID(0, position)]; cell == nil || cell.Order > t.Order { // an older cell has waited for it
+			x.members[position] |= cellOvertaken
+		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/work/kinds"
 )
 
 var trio = []string{"c0", "c1", "c2"}
@@ -13,7 +15,7 @@ var trio = []string{"c0", "c1", "c2"}
 func newStepScene(t *testing.T) *scene {
 	s := newScene(t, 8)
 	s.do(&RaiseLevel{recordedSteps})
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8})
+	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 2, Slots: 8, Has: []string{"level:9"}})
 	for _, name := range trio {
 		s.setLog("init-"+name, name)
 	}
@@ -249,15 +251,22 @@ func TestLoopContinuesFromABackup(t *testing.T) {
 	if err := s.state.Refound(&Refounding{Cluster: "new", Now: s.now + Retention, FailRunning: true}); err != nil {
 		t.Fatal(err)
 	}
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8})
+	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: 3, Slots: 8, Has: []string{"level:9"}})
 	s.do(loopOf(2, true))
 	s.runHeads()
 	s.wantLog("c1", "> x xc0 x")
 }
 
-func TestResumedLoopHasTheNewProgram(t *testing.T) {
+func newStepBank(t *testing.T) *bank {
 	s := newBank(t)
 	s.want(OK, "", &RaiseLevel{recordedSteps})
+	s.want(OK, "", &WorkerLost{Worker: "n1", Incarnation: 1})
+	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 9, Has: kinds.WithLevel(runsEverything, recordedSteps)})
+	return s
+}
+
+func TestResumedLoopHasTheNewProgram(t *testing.T) {
+	s := newStepBank(t)
 	open := func(program string, resume bool) *OpenStep {
 		return &OpenStep{ID: "l", Group: []string{"log"}, Rounds: 2, Resume: resume, Task: methodCall("", "", "A.Tick", program)}
 	}
@@ -280,8 +289,7 @@ func TestResumedLoopHasTheNewProgram(t *testing.T) {
 }
 
 func TestRoundIncludesReplies(t *testing.T) {
-	s := newBank(t)
-	s.want(OK, "", &RaiseLevel{recordedSteps})
+	s := newStepBank(t)
 	s.want(OK, s.web, &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
 	c := Complete{Status: Success}
 	c.ask("l/1", "acct-1", "acct-2")

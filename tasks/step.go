@@ -72,8 +72,10 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err := s.open(ctx, v); err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	s.run(ctx)
 	s.seal(ctx)
+	s.warnIfOvertaken(ctx, began)
 	report, err := s.report()
 	if !v.messages {
 		return report, err

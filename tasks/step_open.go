@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -143,6 +144,7 @@ func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *
 // follow takes the IDs of the tasks from the record, and tells the user what earlier calls have done.
 func (s *step) follow(x *api.Step) {
 	s.isRecorded = true
+	s.isRepeated = len(x.Succeeded) > 0
 	s.all[0].id = x.Tasks[0] // only this one can differ
 	if len(x.Succeeded) > 0 && s.options.Resume == nil {
 		s.notices = append(s.notices, fmt.Sprintf("step %s has already run in %s, and does not run there again", x.Id, someNamespaces(x, x.Succeeded)))
@@ -150,17 +152,30 @@ func (s *step) follow(x *api.Step) {
 	s.notices = append(s.notices, stepWarnings(x)...)
 }
 
-// stepWarnings returns the reasons why a repeated step may not have the result that its user expects.
+// stepWarnings returns a warning if the effect of a repeated step may be gone.
 func stepWarnings(x *api.Step) (list []string) {
 	if len(x.Replaced) > 0 {
 		list = append(list, fmt.Sprintf("warning: a set, restore or removal has changed %s since step %s ran there, "+
 			"so its effect may be lost; to start over, use new IDs", someNamespaces(x, x.Replaced), x.Id))
 	}
-	if len(x.Overtaken) > 0 {
-		list = append(list, fmt.Sprintf("warning: messages of step %s have already run in %s, so the step's own task sees their changes there",
-			x.Id, someNamespaces(x, x.Overtaken)))
-	}
 	return list
+}
+
+// farmPatience is the time for which messages wait for a cell that the client has not submitted.
+const farmPatience = time.Minute
+
+// warnIfOvertaken adds a notice if messages have run before a cell. The farm permits that only
+// after a failure, or after its patience has ended.
+func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
+	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmPatience // the wall clock includes a suspension
+	if !s.isRecorded || !isLate {
+		return
+	}
+	x, _ := s.c.findStep(ctx, s.task.ID, true) // the results of the cells report a farm that does not answer
+	if len(x.GetOvertaken()) > 0 {
+		s.notices = append(s.notices, fmt.Sprintf("warning: in %s, messages of step %s have run before the step's own task, which sees their changes",
+			someNamespaces(x, x.Overtaken), x.Id))
+	}
 }
 
 // someNamespaces names the first namespaces at some positions of a step, and counts the others.

@@ -34,6 +34,7 @@ type step struct {
 	members  []*member // those that take part in this call
 
 	isRecorded bool     // the farm has a record of the step, or is asked for one
+	isRepeated bool     // cells have succeeded in an earlier call
 	opening    *opening // nil unless the cells can overtake that request
 	notices    []string
 

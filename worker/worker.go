@@ -55,6 +55,7 @@ func New(cfg Setup) (*Worker, error) {
 		c.Has = kinds.WithLevel(c.Has, feature.LargeMessages.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.Deployments.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.Replies.Level())
+		c.Has = kinds.WithLevel(c.Has, feature.RecordedSteps.Level())
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
