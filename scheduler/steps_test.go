@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/internal/work/source"
 )
 
 var trio = []string{"c0", "c1", "c2"}
@@ -301,6 +302,68 @@ func TestRoundIncludesReplies(t *testing.T) {
 		}
 		if want == Running {
 			s.send("l/1r")
+		}
+	}
+}
+
+func TestWatchedMessageIsUnconfirmed(t *testing.T) {
+	for watched, want := range map[bool]source.Hearing{false: source.Unheard, true: source.Unconfirmed} {
+		s := newStepScene(t)
+		s.do(&OpenStep{ID: "a", Group: trio, Watched: watched})
+		s.cell("a", 0)
+		s.do(s.logReport("a-0", "c0"))
+		s.end("a-0/0", Permanent)
+		if got := s.state.Task("a-0/0").Hearing(); got != want {
+			t.Errorf("with watched = %v the failure is %v", watched, got)
+		}
+	}
+}
+
+func TestWithheldMessagesLeaveSpaceForTheirCell(t *testing.T) {
+	s := newStepScene(t)
+	s.do(&OpenStep{ID: "a", Group: trio})
+	s.cell("a", 0)
+	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
+	s.do(&SetMemory{Bytes: s.state.memoryUsed() / 3, Node: "n"})
+	s.refused(&Submit{ID: "other", Namespace: "c1", Kind: Run}, Limit, "")
+	s.cell("a", 1)
+	if s.state.Namespace("c1").Queue() > 10 {
+		t.Error("one entry has admitted more than a portion")
+	}
+	for s.state.NextDeadline() == s.now {
+		s.wait(1)
+	}
+	s.runHeads()
+	s.wantLog("c1", "> a"+strings.Repeat(" ac0", 100))
+}
+
+func TestTrailHoldsAndReleasesChunks(t *testing.T) {
+	s := newStepScene(t)
+	write := func(id, text string, receivers ...string) {
+		s.do(uploadOf(text))
+		c := s.logReport(id, receivers...)
+		c.Delta.Put = []Item{{Key: "v/large", Manifest: &programOf(text).Program[0].Content}}
+		s.do(c)
+	}
+	for _, id := range []string{"a", "b", "c"} {
+		s.do(&OpenStep{ID: id, Group: trio[:1]})
+		s.cell(id, 0)
+		write(id+"-0", id, slices.Repeat(trio[:1], HistoryVersions+1)...)
+		for i := range HistoryVersions + 1 {
+			write(fmt.Sprint(id, "-0/", i), fmt.Sprint(id, i))
+		}
+	}
+	s.wait(2 * UploadLease)
+	s.do(&ChangeStep{ID: "c", Change: UndoStep})
+	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("c")})
+	it, _, _ := s.state.namespaces.item("c0", "v/large")
+	if err := s.state.blobs.chunks.checkComplete(it.Manifest); err != nil || it.Manifest.Chunks[0] != uploadOf("b10").Hash {
+		t.Errorf("the undo gives %+v and %v", it.Manifest, err)
+	}
+	s.do(&Submit{ID: "drop", Namespace: "c0", Kind: Drop})
+	for key := range s.state.settled() {
+		if strings.HasPrefix(key, "p/") || strings.HasPrefix(key, savedPrefix) {
+			t.Errorf("the record %q outlasts its namespace", key)
 		}
 	}
 }
