@@ -251,6 +251,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.setStarted(s.Clock)
 	t.dropResumable()
 	t.Usage = AttemptUsage{}
+	s.memory.waits.remove(t)
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
@@ -318,6 +319,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.otherTimers.remove(t)
 	s.endCall(t)
 	t.dropSetbacks()
+	s.memory.waits.remove(t)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.unpinBody(t.Body)

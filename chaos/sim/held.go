@@ -60,12 +60,16 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 
 // checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.
 func (c *checker) checkHeld() {
-	if c.state.Level < timerLevel {
+	if c.state.Level < timerLevel || c.hasPendingChanges() {
 		return
 	}
 	for _, name := range letters(accounts) {
 		t := c.state.Head(name)
 		if t == nil || t.State != scheduler.Queued {
+			continue
+		}
+		isBehind := slices.ContainsFunc(t.Places(), func(other string) bool { return c.state.Head(other) != t })
+		if isBehind && c.state.Memory().Max > 0 { // beyond a portion, it steps aside only at its turn
 			continue
 		}
 		if k := c.tasks[t.ID]; k != nil && k.reserves(name) && c.queues.of(k.queue).paused {
