@@ -13,6 +13,7 @@ type LoopJSON struct {
 	ID         string `json:"id" about:"ID of the loop"`
 	State      string `json:"state" about:"running, succeeded, failed, or cancelled for a stopped loop, which can continue"`
 	Namespaces string `json:"namespaces" about:"its group, as a selection"`
+	Work       string `json:"work" about:"beginning of its code, or its method"`
 	Rounds     int    `json:"rounds" about:"greatest number of rounds"`
 	Done       int    `json:"done" about:"number of complete rounds"`
 	Agreed     bool   `json:"agreed" about:"whether all namespaces have voted to stop"`
@@ -25,7 +26,7 @@ type LoopJSON struct {
 // Loop returns the JSON of a loop.
 func Loop(l *tasks.Loop) LoopJSON {
 	return LoopJSON{
-		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces),
+		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces), Work: l.Work,
 		Rounds: l.Rounds, Done: l.Done, Agreed: l.Agreed, Stopping: l.Stopping,
 		Problem: l.Problem, Started: Time(l.Started), Changed: Time(l.Changed),
 	}

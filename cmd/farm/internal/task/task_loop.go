@@ -38,6 +38,7 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		line("id", l.ID)
 		line("state", object.State)
 		line("namespaces", object.Namespaces)
+		line("work", l.Work)
 		line("progress", view.LoopSummary(l))
 		if l.Cells+l.Messages > 0 {
 			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", l.Cells, l.Messages))
@@ -72,7 +73,7 @@ func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, id 
 // loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is none.
 type loopChange func(context.Context, *connect.Connection, *tasks.Loop) (*tasks.Loop, error)
 
-// changeLoop applies a verb to the loop with an ID, as a function for cmdline.ForEach.
+// changeLoop applies a verb to a loop, as a function for cmdline.ForEach.
 func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, change loopChange, l *tasks.Loop, asJSON bool) (show func() error, err error) {
 	l, err = change(ctx, conn, l)
 	if err != nil || l == nil {
