@@ -52,7 +52,7 @@ func turn() int {
 			"exec", "--rounds", "3", "--id", "a", "a*", "turn()")
 	}
 	f.want(0, "problem: loop a", "", "status")
-	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","rounds":3,"done":1,`, "", "status", "--json")
+	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","work":"turn()","rounds":3,"done":1,`, "", "status", "--json")
 	f.want(0, "broken", "", "task", "show", "a")
 	f.want(1, "", "broken", "task", "wait", "a")
 	f.want(2, "", "repeat its command", "task", "retry", "a")
