@@ -96,7 +96,7 @@ func (f loopFarm) stopsAndContinues() {
 
 	f.want(0, "b\n", "", append([]string{"exec", "--detach"}, loop...)...)
 	awaitProgress()
-	f.want(0, "1000000  b{0..1}", "", "status")
+	f.want(0, "1000000\tb{0..1}", "", "status")
 	f.want(0, "", "after round", "task", "cancel", "b")
 	wantStopped()
 	f.want(0, "", "", "task", "remove", "b")
@@ -122,7 +122,7 @@ func (f loopFarm) warnsAndBroadcasts() {
 	setup := []string{"exec", "--id", "setup", "s{0..1}", `import "farm"; n, xs := 0, []int{1}; func Add() { n++ }`}
 	f.want(0, "", "", setup...)
 	f.want(0, "", "setup", setup...)
-	f.want(0, "", "", "exec", "--detach", "s*", "farm.Wait(n < 0)")
+	f.want(0, "", "", "exec", "--detach", "s*", `import "time"; time.Sleep(time.Hour)`)
 	f.want(0, "[1,1]", "a step is unfinished in 2 of 2 namespaces", "gather", "s*", "xs")
 	f.want(0, "", "", "task", "cancel", "--ns", "s*")
 	f.want(0, "", "", "exec", "--messages", "s0", `for range 600 { farm.Send("s1", "Add") }`)

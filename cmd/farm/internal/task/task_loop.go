@@ -21,10 +21,28 @@ func loopInstead(ctx context.Context, conn *connect.Connection, id string, ofTas
 		return nil, ofTask
 	}
 	l, err := conn.Loop(ctx, id)
-	if errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) {
+	if isNoLoop(err) {
 		return nil, ofTask
 	}
 	return l, err
+}
+
+// missingBesideLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of a
+// missing task succeeds, so without this check it would never reach loopInstead.
+func missingBesideLoop(ctx context.Context, conn *connect.Connection, id string) error {
+	_, err := conn.Loop(ctx, id)
+	if isNoLoop(err) {
+		return nil
+	}
+	if err == nil {
+		_, err = conn.Get(ctx, id)
+	}
+	return err
+}
+
+// isNoLoop reports whether an error of Client.Loop means that the token sees no such loop.
+func isNoLoop(err error) bool {
+	return errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid)
 }
 
 func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {

@@ -34,6 +34,9 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 			return nil, removeLoop(ctx, conn, l, force)
 		},
 		changeOne: func(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
+			if err := missingBesideLoop(ctx, conn, id); err != nil {
+				return nil, err
+			}
 			if force {
 				return nil, conn.Purge(ctx, id)
 			}
