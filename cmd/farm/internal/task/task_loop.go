@@ -21,10 +21,28 @@ func loopInstead(ctx context.Context, conn *connect.Connection, id string, ofTas
 		return nil, ofTask
 	}
 	l, err := conn.Loop(ctx, id)
-	if errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) {
+	if isNoLoop(err) {
 		return nil, ofTask
 	}
 	return l, err
+}
+
+// missingBesideLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of a
+// missing task succeeds, so without this check it would never reach loopInstead.
+func missingBesideLoop(ctx context.Context, conn *connect.Connection, id string) error {
+	_, err := conn.Loop(ctx, id)
+	if isNoLoop(err) {
+		return nil
+	}
+	if err == nil {
+		_, err = conn.Get(ctx, id)
+	}
+	return err
+}
+
+// isNoLoop reports whether an error of Client.Loop means that the token sees no such loop.
+func isNoLoop(err error) bool {
+	return errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid)
 }
 
 func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
@@ -38,6 +56,7 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		line("id", l.ID)
 		line("state", object.State)
 		line("namespaces", object.Namespaces)
+		line("work", l.Work)
 		line("progress", view.LoopSummary(l))
 		if l.Cells+l.Messages > 0 {
 			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", l.Cells, l.Messages))
@@ -72,7 +91,7 @@ func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, id 
 // loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is none.
 type loopChange func(context.Context, *connect.Connection, *tasks.Loop) (*tasks.Loop, error)
 
-// changeLoop applies a verb to the loop with an ID, as a function for cmdline.ForEach.
+// changeLoop applies a verb to a loop, as a function for cmdline.ForEach.
 func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, change loopChange, l *tasks.Loop, asJSON bool) (show func() error, err error) {
 	l, err = change(ctx, conn, l)
 	if err != nil || l == nil {
