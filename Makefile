@@ -292,11 +292,12 @@ mutation: ## break farm on purpose and check that chaos notices: NAME=fence, NAM
 	$(GO) run ./chaos/mutations $(NAME)
 
 .PHONY: sim
-sim: ## simulate farms in one process, first with tasks and then with objects, each for SECONDS=60 SEED=1
+sim: ## simulate farms in one process, with tasks, objects and steps, each for SECONDS=60 SEED=1
 	@mkdir -p bin
 	$(GO) build -o bin/simulate ./chaos/sim/simulate
 	bin/simulate -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -objects -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
+	bin/simulate -steps -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 
 .PHONY: sim-mutations
 sim-mutations: ## break farm on purpose, one fault after the other: the simulation must find each

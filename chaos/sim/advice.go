@@ -101,6 +101,7 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkOwed(problems)
 	o.checkWaitsSeen(problems)
+	o.checkLoopsSeen(problems)
 	var advised []*expectedTask
 	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "retry --all") }) {
 		advised = o.inState("unheard")

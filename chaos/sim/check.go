@@ -50,6 +50,7 @@ type checker struct {
 	entryBytes      int // that the present entry has changed
 	idleSeconds     int // in which memory was free, and no wait for it has ended
 	expectedObjects
+	expectedSteps
 }
 
 // attemptID identifies an attempt on a worker.
@@ -91,6 +92,7 @@ type expectedTask struct {
 	expectedSetbacks
 	expectedRace
 	expectedHearing
+	step   *expectedStep // nil unless it is a cell or message
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
@@ -135,6 +137,7 @@ func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
 		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}, expectedObjects: newExpectedObjects()}
+	c.expectedSteps = newExpectedSteps()
 	var err error
 	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
 		panic(err)
@@ -197,6 +200,10 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.results, c.effects = c.results[:0], c.effects[:0]
 	c.checkPatience() // before the entry too, because it may end a wait that was too long
 	portion := portionOf(c.state.Memory())
+	var restarted *reloadedState
+	if c.w.plan.steps && index%reloadEvery == 0 {
+		restarted = c.reloaded()
+	}
 	c.advance(now)
 	c.clock = max(c.clock, now)
 	if got := c.state.Now(); got != c.clock {
@@ -213,6 +220,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.results = appendResult(c.results, &r)
 		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
+		c.followStepCommand(cmd, r)
 		if x, ok := cmd.(*scheduler.Submit); ok && r.Code == scheduler.OK {
 			c.followClient(x, isFront)
 		}
@@ -228,6 +236,9 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.w.operator.index.Applied(c.state)
 	}
 	c.checkEntryBytes(len(data), len(cmds), portion)
+	if restarted != nil {
+		c.compareReloaded(restarted, cmds)
+	}
 	c.checkBusySlots()
 	c.checkFreeSlots()
 	c.checkOverdue()
@@ -290,6 +301,10 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += " " + x.Name
 	case *scheduler.RaiseLevel:
 		text += fmt.Sprint(" ", x.Level)
+	case *scheduler.OpenStep:
+		text += fmt.Sprintf(" %s in %v, %d rounds, resume %t", x.ID, x.Group, x.Rounds, x.Resume)
+	case *scheduler.ChangeStep:
+		text += fmt.Sprintf(" %s: %d", x.ID, x.Change)
 	case *scheduler.SetShift:
 		text += fmt.Sprint(" ", time.Duration(x.Shift))
 	}
@@ -597,6 +612,10 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 
 // addChildren adds the tasks that a successful task submitted.
 func (c *checker) addChildren(k *expectedTask) {
+	if k.step != nil {
+		c.addStepMessages(k)
+		return
+	}
 	if !slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, k.work.op) || k.fold != "" {
 		return
 	}
@@ -654,6 +673,7 @@ func (c *checker) addTask(k *expectedTask) {
 // followEffects updates the checker with the effects of a step.
 func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effects []scheduler.Effect) {
 	c.checkRevoked(effects)
+	c.findStepTasks()
 	stale := false
 	if _, complete := cmd.(*scheduler.Complete); complete {
 		stale = r.Code != scheduler.OK
@@ -689,6 +709,7 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 		c.compareNamespace(x.task, x.namespace)
 	}
 	c.changes = c.changes[:0]
+	c.checkSteps()
 }
 
 // checkDuplicate checks that the task named by a duplicate submission exists.
@@ -786,13 +807,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
-	if t.State == scheduler.Succeeded {
-		c.applySuccess(k)
-		c.followObjectChange(k, t)
-	}
-	if k.call != nil {
-		c.callEnded(k, t)
-	}
+	c.followEnd(k, t)
 	j := c.jobs[k.job]
 	if j != nil {
 		j.noteFailure(k)
@@ -809,6 +824,23 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		c.addFold(j, k)
 	}
 	c.releaseDependents(k)
+}
+
+// followEnd updates the namespaces, the object and the step of a task that became final.
+func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
+	switch {
+	case c.undoes[k.id] != nil:
+		c.restoreEnded(k)
+	case t.State == scheduler.Succeeded:
+		c.applySuccess(k)
+		c.followObjectChange(k, t)
+	}
+	if k.call != nil {
+		c.callEnded(k, t)
+	}
+	if k.step != nil {
+		c.stepTaskEnded(k)
+	}
 }
 
 // addFold adds the task that folds the result of k.
@@ -868,7 +900,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	version, money := d.version(), moneyIn(d.items)
-	kind := k.kind
+	kind, before := k.kind, d.items
 	if k.work.op == opClose {
 		kind = scheduler.Drop
 	}
@@ -900,6 +932,9 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money // drops, restores and forks
 	c.followChange(k, k.namespace, version)
+	if c.version(k.namespace) != version {
+		c.addLayer(k, before)
+	}
 }
 
 // compareNamespace compares a namespace with its expected content.
@@ -950,7 +985,8 @@ func (c *checker) checkAnswer(cmd scheduler.Command, r scheduler.Result) {
 	if !ok || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 		return
 	}
-	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil {
+	isUndone := x.Step != "" && c.steps[x.Step].undone
+	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil && !isUndone {
 		c.w.fail("durable", "task %s was acknowledged, but is not in the log", x.ID)
 	}
 }
@@ -995,9 +1031,9 @@ func (c *checker) compareHash(who string, index uint64, sum string) {
 
 // ---- the end of a history ----
 
-// allEnded reports whether all tasks and jobs have ended and no schedule is active.
+// allEnded reports whether all tasks, jobs and loops have ended and no schedule is active.
 func (c *checker) allEnded() bool {
-	if c.unfinishedTasks > 0 || c.hasActiveSchedule() {
+	if c.unfinishedTasks > 0 || c.hasActiveSchedule() || slices.ContainsFunc(c.allSteps, (*expectedStep).expectsMore) {
 		return false
 	}
 	for _, j := range c.jobs {
@@ -1022,6 +1058,7 @@ func (c *checker) cleanUp() {
 	c.pauseSchedules()
 	c.changeAwaited()
 	c.removeParkedRequests()
+	c.completeSteps()
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {
@@ -1050,6 +1087,11 @@ func (c *checker) unfinished() string {
 			out = append(out, "job "+id+" is open")
 		}
 	}
+	for _, x := range c.allSteps {
+		if x.expectsMore() {
+			out = append(out, fmt.Sprintf("step %s is %+v", x.id, c.state.StepInfo(x.id, nil)))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.w.calls)) {
 		if !c.w.calls[name].answered {
 			out = append(out, "a client waits for: "+name)
@@ -1072,6 +1114,9 @@ func (c *checker) unfinished() string {
 func (c *checker) compareNodes() {
 	c.checkChunks()
 	c.checkRemovals()
+	if c.w.plan.steps {
+		c.checkRemains()
+	}
 	for _, n := range c.w.nodes {
 		n.machine.View(func(s *scheduler.State) {
 			c.compareDeployments(s)

@@ -42,6 +42,8 @@ func (w *world) inject(e *Event) {
 		w.injectForObjects(e)
 	case doMemory, doShrink, doMail, doModel, doTrials:
 		w.injectForMemory(e)
+	case doStep, doCell, doChange, doMeddle:
+		w.injectForSteps(e)
 	case doSchedule:
 		w.request("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick

@@ -7,9 +7,10 @@
 //	make sim SECONDS=60 SEED=1
 //	go run ./chaos/sim/simulate chaos/sim/testdata/held-not-begun.txt
 //
-// There are two kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
+// There are three kinds of histories. Draw generates tasks, jobs and transactions. Search.Objects selects the calls of
 // deployed methods, and an operator who deploys, rolls back, retries, cancels, pauses, removes and restores.
-// In both kinds an operator follows the advice in the status, in refusals and in remarks.
+// Search.Steps selects steps and loops, whose users cancel, stop, continue, resume, undo and remove them.
+// In all kinds an operator follows the advice in the status, in refusals and in remarks.
 // A third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and portions.
 //
 // # Real code and models
@@ -106,6 +107,14 @@
 //	owner     a full farm refuses a large backlog, and stops no queue, handler or deployment without one
 //	release   while memory is free, the tasks that wait for it run again
 //	portion   the bytes that an entry writes and deletes stay within its portions
+//	halo      no message of a step runs in a member before its cell, unless that has failed or its client has
+//	          given up; farm warns of exactly these members
+//	adopt     a step takes no task of another step, even if their IDs extend one another
+//	round     a round begins when all tasks of the last one have succeeded, unless the loop is stopped or
+//	          complete, or all members have voted; clients see the true progress
+//	unbroken  each namespace runs the tasks of a loop in the order of a run without faults
+//	growth    a loop keeps one succeeded task for each member, and no record of the others
+//	undo      an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
 //	replicas  all nodes, and a replay of the whole log, make the same decisions and have the
 //	          same hash at the same entry, whatever the batches, crashes and snapshots
 //	disk      a node starts again after a crash, and its log reaches back to its state

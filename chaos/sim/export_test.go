@@ -1,6 +1,9 @@
 package sim
 
-var DrawObjects = drawObjects
+var DrawObjects, DrawSteps = drawObjects, drawSteps
+
+// RarestOfSteps returns the lowest count among the events that only steps have.
+func (s *EventCounts) RarestOfSteps() int { return min(s.rounds, s.repaired, s.restored) }
 
 // RarestOfMemory returns the lowest count among the events of full farms.
 func (s *EventCounts) RarestOfMemory() int { return min(s.crowdedOut, s.discarded, s.divided) }

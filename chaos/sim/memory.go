@@ -199,7 +199,7 @@ func (c *checker) checkAdmission(x *scheduler.Submit, r scheduler.Result, percen
 // followDiscarded reports whether farm has discarded a successful attempt for lack of memory.
 func (c *checker) followDiscarded(x *scheduler.Complete, b priorState) bool {
 	t, k := c.state.Task(x.Task), c.tasks[x.Task]
-	if x.Status != scheduler.Success || b.percent < 125 || t.State == scheduler.Succeeded {
+	if x.Status != scheduler.Success || b.percent < 125 || t == nil || t.State == scheduler.Succeeded {
 		return false
 	}
 	code, _ := t.Refusal()

@@ -101,6 +101,7 @@ func (o *operator) problems() []*api.Problem {
 			f.IdleJobs = append(f.IdleJobs, trouble.IdleJob{ID: j.ID, For: trouble.MaxWait})
 		}
 	}
+	f.Loops = apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}}).Reply(o.state).GetLoops().GetLoops()
 	return trouble.Find(f)
 }
 

@@ -26,6 +26,7 @@ type Plan struct {
 	Events []Event       // sorted by At
 
 	objects bool // the farm is secured, and its workers run methods
+	steps   bool // clients run steps and loops
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -350,6 +351,9 @@ func (p *Plan) String() string {
 	if p.objects {
 		b.WriteString("objects\n")
 	}
+	if p.steps {
+		b.WriteString("steps\n")
+	}
 	if p.Calm {
 		b.WriteString("calm\n")
 	}
@@ -434,6 +438,10 @@ func (p *Plan) parseLine(words []string) (err error) {
 	}
 	if words[0] == "objects" {
 		p.objects = true
+		return nil
+	}
+	if words[0] == "steps" {
+		p.steps = true
 		return nil
 	}
 	if len(words) < 2 {

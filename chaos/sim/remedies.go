@@ -14,7 +14,7 @@ import (
 // advice is a text of farm, with what it is about.
 type advice struct {
 	text    string
-	subject string            // of a problem
+	subject string            // of a problem, or the step of a refusal
 	task    string            // the example of a problem, or the task of a refusal or remark
 	refused scheduler.Command // of a refusal
 }
@@ -42,6 +42,7 @@ func remedies() []remedy {
 		{"start workers, cancel tasks other than timers", (*operator).shrinkBacklog},
 		{"shrink the largest backlog", (*operator).shrinkBacklog},
 		{"give the nodes more memory", (*operator).addMemory},
+		{"repeat the loop's command with --resume", (*operator).resumeLoop},
 
 		{`"farm task remove"`, (*operator).remove},
 		{`use "farm task retry"`, (*operator).retry},
@@ -52,6 +53,11 @@ func remedies() []remedy {
 		{"wait for its end, and retry it then", (*operator).retryJob},
 		{`"farm job retry`, (*operator).retryJob},
 		{"--force", (*operator).force},
+		{"retry the task, or end the loop", (*operator).retry},
+		{`end the loop with "farm task remove`, (*operator).removeLoop},
+		{`stop it with "farm task cancel`, (*operator).stopLoop},
+		{"wait for it, or cancel it", (*operator).cancelInStep},
+		{"it has unfinished tasks: wait for them", (*operator).wait},
 
 		{`unless "farm task cancel" ends it`, (*operator).cancelNamed},
 	}
@@ -86,6 +92,10 @@ func (o *operator) readRefusal(cmd scheduler.Command, detail string) {
 		a.task = x.ID
 	case *scheduler.PurgeTask:
 		a.task = x.ID
+	case *scheduler.RemoveTask:
+		a.task = x.ID
+	case *scheduler.ChangeStep:
+		a.subject = x.ID
 	case *scheduler.Replace:
 		a.task = x.Task
 	}

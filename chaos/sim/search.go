@@ -17,6 +17,7 @@ type Search struct {
 	Parallel int           // number of histories at once; 0 means 1
 	Shrink   time.Duration // maximum time for shortening a failing history
 	Objects  bool          // search the histories of deployed objects
+	Steps    bool          // search the histories of steps and loops
 }
 
 // Found is the result of a search.
@@ -37,6 +38,9 @@ func (s Search) Run() *Found {
 	draw := Draw
 	if s.Objects {
 		draw = drawObjects
+	}
+	if s.Steps {
+		draw = drawSteps
 	}
 	var mu sync.Mutex
 	var next atomic.Uint64
@@ -83,6 +87,9 @@ func (f *Found) Report(out io.Writer) {
 	fmt.Fprintf(out, "%d transactions with writes, %d without, %d reports in series, %d reruns, %d wake-ups\n", s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
 	fmt.Fprintf(out, "%d second attempts, %d of them succeeded first\n", s.Seconds, s.Overtaken)
 	fmt.Fprintf(out, "%d tasks refused and %d attempts discarded for lack of memory, %d entries with pending changes\n", s.crowdedOut, s.discarded, s.divided)
+	if s.rounds > 0 {
+		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", s.rounds, s.repaired, s.restored)
+	}
 	if s.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",
 			s.deployed, s.pooled, s.replies, s.unwanted, s.guarded)

@@ -27,7 +27,7 @@ const seriesLevel = 3
 
 // capabilities returns what the worker states in its Hello. The third worker knows no series and no folders.
 func (k *worker) capabilities() []string {
-	if k.w.plan.objects {
+	if k.w.plan.objects || k.w.plan.steps {
 		return methodCapabilities()
 	}
 	if k.id == "w3" {

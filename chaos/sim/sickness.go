@@ -113,7 +113,7 @@ func (c *checker) followHealth(k *expectedTask, x *scheduler.Complete, failures 
 	t, h := c.state.Task(k.id), c.health[x.Worker]
 	if x.Status == scheduler.Success {
 		h.lastSuccess = c.reports
-		if t.State == scheduler.Succeeded {
+		if t == nil || t.State == scheduler.Succeeded { // a loop keeps no succeeded message
 			c.followCure(k, x.Worker)
 		}
 	}

@@ -54,6 +54,21 @@ func TestSearchObjects(t *testing.T) {
 	}
 }
 
+// TestSearchSteps is like TestSearch for farms that run steps and loops.
+func TestSearchSteps(t *testing.T) {
+	t.Logf("seed %d", *seed)
+	f := sim.Search{Seed: *seed, Steps: true, Limit: cmp.Or(*histories, seeds.Count(3, 20)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	var b strings.Builder
+	f.Report(&b)
+	t.Log(b.String())
+	if f.Failed != nil {
+		t.Fail()
+	}
+	if s := f.Stats; !testing.Short() && min(s.RarestOfSteps(), s.Retried, s.Crashes) == 0 {
+		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
+	}
+}
+
 // TestTranscripts runs histories that found faults in the past.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -84,6 +99,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 		p := sim.Draw(s)
 		if s%3 == 2 {
 			p = sim.DrawObjects(s)
+		}
+		if s%6 == 3 {
+			p = sim.DrawSteps(s)
 		}
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())

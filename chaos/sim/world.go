@@ -71,6 +71,10 @@ type EventCounts struct {
 	crowdedOut int // submissions that a full farm has refused
 	discarded  int // attempts that had to wait for memory
 	divided    int // entries that have left pending changes
+
+	rounds   int // of loops
+	repaired int // failed tasks that a resumption has run again
+	restored int // members in which a step was undone
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -112,6 +116,9 @@ func (s *EventCounts) add(o EventCounts) {
 	s.crowdedOut += o.crowdedOut
 	s.discarded += o.discarded
 	s.divided += o.divided
+	s.rounds += o.rounds
+	s.repaired += o.repaired
+	s.restored += o.restored
 	s.Snapshots += o.Snapshots
 }
 
@@ -174,6 +181,7 @@ type world struct {
 	chunks     map[chunk.Hash][]byte // chunks of all large results
 	chunksLost map[string]bool       // reports whose chunks were lost once
 	openCalls  int                   // calls without an answer
+	sent       int                   // requests of send
 	checker    *checker
 	operator   *operator // nil while nobody follows advice
 

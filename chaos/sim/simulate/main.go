@@ -23,6 +23,7 @@ func main() {
 	shrink := flag.Int("shrink", 60, "spend at most this many `SECONDS` on shortening a failing history")
 	keep := flag.String("keep", "", "write the transcript of a failing history to `FILE`")
 	objects := flag.Bool("objects", false, "simulate deployed objects instead of tasks and jobs")
+	steps := flag.Bool("steps", false, "simulate steps and loops instead of tasks and jobs")
 	flag.Parse()
 	if flag.NArg() > 0 {
 		os.Exit(again(flag.Args()))
@@ -32,7 +33,8 @@ func main() {
 		*seed = uint64(time.Now().UnixNano()) % 1_000_000_000
 	}
 	fmt.Printf("seed %d\n", *seed)
-	f := sim.Search{Seed: *seed, Objects: *objects, For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Objects: *objects, Steps: *steps,
+		For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
 	f.Report(os.Stdout)
 	if f.Failed == nil {
 		return

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/work/trouble"
+	"farm/scheduler"
+)
+
+// This file compares each loop with an unbroken run.
+
+// expectedLoop has the rounds of an expectedStep.
+type expectedLoop struct {
+	rounds  int
+	stopped bool
+	round   int               // the newest that has begun
+	seen    int               // round of the newest cell; checkLoop lets round follow it
+	left    map[string][]work // of that round by namespace, without empty lists
+	agreed  bool              // all members vote to stop in that round
+}
+
+func (l *expectedLoop) isComplete() bool {
+	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
+}
+
+// findCells adds the new cells of a loop.
+func (c *checker) findCells(x *expectedStep) {
+	if c.state.StepInfo(x.id, nil).Cells == 0 {
+		return
+	}
+	for position, id := range c.state.StepDetails(x.id, nil).CellIDs {
+		if c.tasks[id] != nil || c.state.Task(id) == nil {
+			continue
+		}
+		round, _, _ := c.state.RoundOf(c.state.Task(id))
+		x.loop.seen = int(round)
+		c.addToStep(x, id, x.group[position], codeOf(x.id).at(c.w.plan.Seed, x.loop.seen, position))
+	}
+}
+
+// checkLoop checks the beginning of a round, and the progress that clients see.
+func (c *checker) checkLoop(x *expectedStep) {
+	l := x.loop
+	if l.seen != l.round {
+		if l.seen != l.round+1 || len(l.left) > 0 || l.stopped || l.isComplete() {
+			c.w.fail("round", "loop %s begins round %d, although it is at %+v", x.id, l.seen, *l)
+		}
+		l.round++
+		l.left, l.agreed = unbrokenRound(codeOf(x.id), x.group, c.w.plan.Seed, l.round)
+		c.w.stats.rounds++
+	}
+	done := l.round - min(len(l.left), 1)
+	unfinished, failures := len(x.unfinished()), len(x.failures())
+	got := c.state.StepInfo(x.id, nil)
+	countsAgree := int(got.Done) == done && got.Cells+got.Messages == unfinished && int(got.Failures) == failures
+	if !countsAgree || l.isComplete() != (got.State == scheduler.Succeeded) {
+		c.w.fail("round", "farm reports %+v, want %+v with %d unfinished and %d failed tasks", *got, *l, unfinished, failures)
+	}
+	if kept := len(x.tasks) - unfinished - failures; kept > len(x.group) {
+		c.w.fail("growth", "loop %s keeps %d succeeded tasks for %d namespaces", x.id, kept, len(x.group))
+	}
+}
+
+// checkLoopOrder checks that a task which has succeeded is the next one of an unbroken run.
+func (c *checker) checkLoopOrder(k *expectedTask) {
+	left := k.step.loop.left
+	i := slices.Index(left[k.namespace], k.work)
+	if i < 0 || i > 0 && k.namespace != "" {
+		c.w.fail("unbroken", "task %s does %v in %q, but an unbroken run goes on with %v", k.id, k.work, k.namespace, left[k.namespace])
+	}
+	left[k.namespace] = slices.Delete(left[k.namespace], i, i+1)
+	if len(left[k.namespace]) == 0 {
+		delete(left, k.namespace)
+	}
+}
+
+// checkRemains checks at the end of a history that no record is left of earlier rounds.
+func (c *checker) checkRemains() {
+	for _, key := range slices.Sorted(maps.Keys(c.records)) {
+		path := key + "/"
+		if slices.ContainsFunc(c.spent, func(id string) bool { return strings.Contains(path, id+"/") }) {
+			c.w.fail("growth", "the record %q outlasts its task", key)
+		}
+	}
+	if err := c.reloaded().state.CheckRecords(func() error { return nil }); err != nil {
+		c.w.fail("disk", "after all steps: %v", err)
+	}
+}
+
+// checkLoopsSeen checks that the status reports each loop that needs a repair.
+func (o *operator) checkLoopsSeen(problems []*api.Problem) {
+	for _, x := range o.allSteps {
+		namesIt := func(p *api.Problem) bool { return p.Kind == string(trouble.Loop) && p.Subject == x.id }
+		needsRepair := x.loop != nil && !x.isGivenUp() && len(x.failures()) > 0
+		if needsRepair && !slices.ContainsFunc(problems, namesIt) {
+			o.w.fail("unseen", "loop %s has a failed task, but the status has %v", x.id, problems)
+		}
+	}
+}

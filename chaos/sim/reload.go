@@ -1,0 +1,51 @@
+package sim
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"farm/scheduler"
+)
+
+// A step has many numbers that only follow from its records, and most of its phases last for one
+// entry. Crashes are too rare to meet them all. So in plans with steps, a state that has just been
+// loaded also applies some of the entries.
+
+const reloadEvery = 5 // entries
+
+// reloadedState is a copy of the checker's state, as a node has it after a restart.
+type reloadedState struct {
+	state   *scheduler.State
+	records mapRecords
+}
+
+func (c *checker) reloaded() *reloadedState {
+	records := maps.Clone(c.records)
+	state, err := scheduler.Load(records)
+	if err != nil {
+		c.w.fail("disk", "the state cannot be loaded: %v", err)
+	}
+	return &reloadedState{state, records}
+}
+
+// compareReloaded applies the present entry to a state that was loaded before it.
+func (c *checker) compareReloaded(r *reloadedState, cmds []scheduler.Command) {
+	r.state.Advance(c.clock)
+	for _, cmd := range cmds {
+		r.state.Step(cmd)
+	}
+	r.state.Settle()
+	if got, want := r.state.Memory().Used, c.state.Memory().Used; got != want {
+		c.w.fail("replicas", "after a restart the account of memory has %d bytes, want %d", got, want)
+	}
+	if maps.EqualFunc(r.records, c.records, bytes.Equal) {
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.records)) {
+		if !bytes.Equal(r.records[key], c.records[key]) {
+			c.w.fail("replicas", "after a restart the record %q is %q, want %q", key, r.records[key], c.records[key])
+		}
+	}
+	c.w.fail("replicas", "after a restart the state has %d records, want %d", len(r.records), len(c.records))
+}

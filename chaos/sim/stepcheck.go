@@ -1,0 +1,237 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"farm/scheduler"
+)
+
+// This file has the model of steps. Their cells and messages are ordinary tasks for all other checks.
+
+// expectedSteps is the part of the checker for steps.
+type expectedSteps struct {
+	steps    map[string]*expectedStep // the newest with each ID
+	allSteps []*expectedStep
+	layers   map[string][]layer // by namespace, see undocheck.go
+	undoes   map[string]*expectedStep
+	spent    []string // IDs of the tasks of loops that farm has forgotten
+}
+
+func newExpectedSteps() expectedSteps {
+	return expectedSteps{steps: map[string]*expectedStep{}, layers: map[string][]layer{}, undoes: map[string]*expectedStep{}}
+}
+
+// expectedStep is a plain step or a loop.
+type expectedStep struct {
+	id     string
+	group  []string
+	opened int64           // log time
+	tasks  []*expectedTask // that farm still has
+	loop   *expectedLoop   // nil in a plain step
+
+	watched, resumed, undone, removed bool
+
+	// These lists of a plain step have an element for each member.
+	cells     []*expectedTask
+	excused   []bool // its cell has failed, or the client has given up before it
+	overtaken []bool // a message has succeeded before its cell
+}
+
+func (x *expectedStep) isGivenUp() bool { return x.undone || x.removed }
+
+func (x *expectedStep) unfinished() []*expectedTask {
+	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool { return k.final != 0 })
+}
+
+func (x *expectedStep) failures() []*expectedTask {
+	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool { return !k.endedBadly() })
+}
+
+// expectsMore reports whether farm must still run a round, or remove a failed task.
+func (x *expectedStep) expectsMore() bool {
+	if x.isGivenUp() {
+		return len(x.failures()) > 0
+	}
+	return x.loop != nil && !x.loop.isComplete()
+}
+
+// followStepCommand follows a command after checkStep, and before its effects.
+func (c *checker) followStepCommand(cmd scheduler.Command, r scheduler.Result) {
+	switch x := cmd.(type) {
+	case *scheduler.OpenStep:
+		if r.Code == scheduler.Duplicate && x.Rounds == 0 {
+			c.w.fail("adopt", "step %s takes the tasks of another step for its own", x.ID)
+		}
+		if r.Code == scheduler.OK {
+			c.followOpenStep(x)
+		}
+	case *scheduler.ChangeStep:
+		if step := c.steps[x.ID]; step != nil {
+			c.followStepChange(step, x.Change, r)
+		}
+	case *scheduler.Submit:
+		if x.Step != "" {
+			c.followCell(c.steps[x.Step], c.tasks[x.ID], r.Code)
+		}
+	}
+}
+
+func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
+	if c.state.Level < stepsLevel {
+		c.w.fail("replicas", "farm opens step %s at level %d", cmd.ID, c.state.Level)
+	}
+	x := c.steps[cmd.ID]
+	if x == nil || x.removed {
+		n := len(cmd.Group)
+		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock, watched: cmd.Watched,
+			cells: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
+		if cmd.Rounds > 0 {
+			x.loop = &expectedLoop{}
+		}
+		c.steps[x.id] = x
+		c.allSteps = append(c.allSteps, x)
+	}
+	if x.undone {
+		c.w.fail("undo", "the undone step %s is open again", x.id)
+	}
+	x.resumed = x.resumed || cmd.Resume
+	if x.loop != nil {
+		x.loop.rounds, x.loop.stopped = int(cmd.Rounds), false
+	}
+}
+
+func (c *checker) followStepChange(x *expectedStep, change scheduler.StepChange, r scheduler.Result) {
+	switch {
+	case change == scheduler.UndoStep:
+		c.followUndo(x, r)
+	case r.Code != scheduler.OK:
+	case change == scheduler.StopStep:
+		x.loop.stopped = true
+	case change == scheduler.RemoveStep:
+		x.removed = true
+	default:
+		for position, cell := range x.cells {
+			x.excused[position] = x.excused[position] || cell == nil
+		}
+	}
+}
+
+// followCell follows the submission of a cell in a plain step.
+func (c *checker) followCell(x *expectedStep, k *expectedTask, code scheduler.Code) {
+	if code == scheduler.Duplicate && k.step != x {
+		c.w.fail("adopt", "step %s takes task %s of another step for its cell", x.id, k.id)
+	}
+	if code == scheduler.OK {
+		position := slices.Index(x.group, k.namespace)
+		k.step, k.work = x, k.work.at(c.w.plan.Seed, 1, position)
+		x.cells[position] = k
+		x.tasks = append(x.tasks, k)
+	}
+}
+
+// addToStep adds a message, or a cell of a loop. The step decides when it enters its line.
+func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
+	c.lastPosition++
+	k := &expectedTask{id: id, namespace: namespace, kind: scheduler.Run, work: w, queue: scheduler.DefaultQueue,
+		position: c.lastPosition, joinsLate: true, step: x, expectedHearing: c.newHearing(x.watched)}
+	c.addTask(k)
+	x.tasks = append(x.tasks, k)
+}
+
+// addStepMessages is addChildren for a task of a step.
+func (c *checker) addStepMessages(k *expectedTask) {
+	for _, m := range k.work.messagesIn(k.step.group, k.id) {
+		if t := c.state.Task(m.id); t == nil || t.Namespace != m.namespace {
+			c.w.fail("once", "task %s succeeded, but has not sent %s to %q", k.id, m.id, m.namespace)
+		}
+		c.w.stats.Spawned++
+		c.addToStep(k.step, m.id, m.namespace, m.work)
+	}
+}
+
+// findStepTasks finds the tasks that farm has created or resumed by itself. Portions decide when
+// that happens, so the model only checks that it was permitted.
+func (c *checker) findStepTasks() {
+	for _, x := range c.allSteps {
+		for _, k := range x.failures() {
+			if t := c.state.Task(k.id); t == nil || t.State.Final() {
+				continue
+			}
+			if !x.resumed {
+				c.w.fail("retry", "task %s runs again, although nobody has resumed step %s", k.id, x.id)
+			}
+			c.w.stats.repaired++
+			c.taskRetried(k.id)
+		}
+		if x.loop != nil && !x.isGivenUp() {
+			c.findCells(x)
+		}
+	}
+}
+
+// stepTaskEnded follows a cell or message that became final.
+func (c *checker) stepTaskEnded(k *expectedTask) {
+	x := k.step
+	if k.final == scheduler.Cancelled && !k.givenUp && !x.isGivenUp() {
+		c.w.fail("once", "task %s of step %s was cancelled without a reason", k.id, x.id)
+	}
+	switch position := slices.Index(x.group, k.namespace); {
+	case k.final != scheduler.Succeeded:
+		if k.work.op == opCell {
+			x.excused[position] = true
+		}
+	case x.isGivenUp():
+		c.w.fail("undo", "task %s succeeds after step %s was undone or removed", k.id, x.id)
+	case x.loop != nil:
+		c.checkLoopOrder(k)
+	case position >= 0:
+		c.checkCellIsFirst(k, position)
+	}
+}
+
+// checkCellIsFirst checks a task of a plain step that has succeeded in a member.
+func (c *checker) checkCellIsFirst(k *expectedTask, position int) {
+	const clientPatience = int64(time.Minute)
+	x := k.step
+	if cell := x.cells[position]; cell == nil || cell.final != scheduler.Succeeded {
+		if !x.excused[position] && c.clock < x.opened+clientPatience {
+			c.w.fail("halo", "message %s runs in %s before the cell of step %s", k.id, k.namespace, x.id)
+		}
+		x.overtaken[position] = true
+	}
+	if warns := slices.Contains(c.state.StepDetails(x.id, nil).Overtaken, position); warns != x.overtaken[position] {
+		c.w.fail("halo", "the cell of step %s in %s has overtaken=%t and warning=%t", x.id, k.namespace, !warns, warns)
+	}
+}
+
+// checkSteps checks all steps after the effects of a command.
+func (c *checker) checkSteps() {
+	for _, x := range c.allSteps {
+		x.tasks = slices.DeleteFunc(x.tasks, c.forgetIfRemoved)
+		switch {
+		case x.isGivenUp():
+			if left := slices.Concat(x.unfinished(), x.failures()); len(left) > 0 && !c.hasPendingChanges() {
+				c.w.fail("undo", "task %s can still run, although step %s was undone or removed", left[0].id, x.id)
+			}
+		case x.loop != nil:
+			c.checkLoop(x)
+		}
+	}
+}
+
+// forgetIfRemoved reports whether farm has removed a task of a step, and checks that it may.
+func (c *checker) forgetIfRemoved(k *expectedTask) bool {
+	if k.final == 0 || c.records["t/"+k.id] != nil {
+		return false
+	}
+	switch x := k.step; {
+	case x.loop != nil && k.final == scheduler.Succeeded:
+		c.spent = append(c.spent, k.id)
+	case !x.isGivenUp() || k.final == scheduler.Succeeded:
+		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)
+	}
+	delete(c.tasks, k.id)
+	delete(c.checkpoints.newest, k.id)
+	return true
+}

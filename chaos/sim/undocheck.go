@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/scheduler"
+)
+
+// This file checks that an undo takes back a whole step and nothing else.
+
+// layer is a series of changes that one step has made to one of its members.
+type layer struct {
+	step   *expectedStep     // nil for any other work
+	before map[string]string // nil if the namespace did not exist
+}
+
+// addLayer follows a task that has changed its namespace.
+func (c *checker) addLayer(k *expectedTask, before map[string]string) {
+	x, list := k.step, c.layers[k.namespace]
+	if x != nil && !slices.Contains(x.group, k.namespace) {
+		x = nil
+	}
+	if len(list) == 0 || list[len(list)-1].step != x {
+		c.layers[k.namespace] = append(list, layer{x, before})
+	}
+}
+
+// layersSince returns the layers of a namespace from the first one of a step on. A removed
+// namespace has nothing to undo.
+func (c *checker) layersSince(x *expectedStep, name string) []layer {
+	i := slices.IndexFunc(c.layers[name], func(l layer) bool { return l.step == x })
+	if i < 0 || c.version(name) == 0 {
+		return nil
+	}
+	return c.layers[name][i:]
+}
+
+func (c *checker) canRestore(x *expectedStep, name string) bool {
+	list := c.layersSince(x, name)
+	return len(list) == 1 && list[0].before != nil
+}
+
+// followUndo checks the answer to an undo, and lets the client restore the members.
+func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
+	var changed []int
+	isPossible := true
+	for position, name := range x.group {
+		if c.layersSince(x, name) != nil {
+			changed = append(changed, position)
+			isPossible = isPossible && c.canRestore(x, name)
+		}
+	}
+	if r.Code != scheduler.OK {
+		if isPossible && !x.removed && !c.isBusy(x) {
+			c.w.fail("undo", "step %s cannot be undone: %s", x.id, r.Detail)
+		}
+		return
+	}
+	if got := c.state.StepDetails(x.id, nil).Changed; !isPossible || !slices.Equal(got, changed) {
+		c.w.fail("undo", "farm undoes step %s in the members %v, want %v and possible=%t", x.id, got, changed, isPossible)
+	}
+	x.undone, x.removed = true, false
+	for _, position := range changed {
+		id := fmt.Sprint("undo", len(c.undoes))
+		c.undoes[id] = x
+		c.w.send(&scheduler.Submit{ID: id, Namespace: x.group[position], Kind: scheduler.Restore, Body: scheduler.UndoBody(x.id)})
+	}
+}
+
+// isBusy reports whether a task of a step runs, or other work waits in its group.
+func (c *checker) isBusy(x *expectedStep) bool {
+	for _, k := range c.tasks { // the order does not matter
+		isOtherWork := k.step != x && k.final == 0 && slices.Contains(x.group, k.namespace)
+		if isOtherWork || k.step == x && k.current != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// restoreEnded follows a task that undoes a step in one member.
+func (c *checker) restoreEnded(k *expectedTask) {
+	x, name := c.undoes[k.id], k.namespace
+	if x.removed && c.steps[x.id].undone { // the task names its step only by the ID
+		x = c.steps[x.id]
+	}
+	switch isPossible := c.canRestore(x, name); {
+	case k.final == scheduler.Failed && isPossible && !x.removed:
+		c.w.fail("undo", "step %s is not undone in %s: %s", x.id, name, k.result)
+	case k.final != scheduler.Succeeded:
+		return
+	case !isPossible:
+		c.w.fail("undo", "the undo of step %s loses other work in %s", x.id, name)
+	}
+	d, last := c.namespace(name), len(c.layers[name])-1
+	d.items = c.layers[name][last].before
+	d.versions = append(d.versions, d.items)
+	c.layers[name] = c.layers[name][:last]
+	c.followChange(k, name, d.version()-1)
+	c.w.stats.restored++
+}
