@@ -10877,7 +10877,7 @@ type MessageList struct {
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
 	Failed        []*Task  `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
-	Cells         uint64   `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"` // namespaces in which the cell of a plain step runs or waits for its turn
+	Cells         uint64   `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"` // namespaces in which the cell of a plain step is unfinished
 	Loops         []string `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`  // loops in the middle of a round there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

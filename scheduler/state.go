@@ -278,7 +278,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
-		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}},
+		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, cellsIn: map[string]int{}},
 		otherTimers:  otherTimers{},
 		messages:     messageList{},
 		dependencies: newDependencies(),
@@ -321,8 +321,8 @@ func (s *State) loadTotals() (err error) {
 }
 
 func (s *State) loadTask(t *TaskRecord) error {
-	if x := s.steps.of(t); x != nil {
-		x.count(t, 1)
+	if s.steps.of(t) != nil {
+		s.steps.count(t, 1)
 	} else if t.link() != nil {
 		return fmt.Errorf("belongs to unknown step %q", t.link().id)
 	}

@@ -106,19 +106,15 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 	return list
 }
 
-// StepsIn reports whether the line of a namespace has a cell of a plain step, and returns the loops
+// StepsIn reports whether a namespace has a live cell of a plain step, and returns the loops
 // with this member that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
-	line := s.namespaces.getOrEmpty(namespace).tasks
-	hasCell = slices.ContainsFunc(line[:min(len(line), examinedLine)], func(t *TaskRecord) bool {
-		return t.isCell() && !t.link().inLoop
-	})
 	for _, x := range s.steps.loops {
 		if _, isMember := x.positions[namespace]; isMember && x.round > x.done && !x.undone {
 			loops = append(loops, x.id)
 		}
 	}
-	return hasCell, loops
+	return s.steps.cellsIn[namespace] > 0, loops
 }
 
 // RoundOf returns the round of a live task from 1, the group of its step, and the position of its

@@ -45,7 +45,8 @@ type closedSteps struct {
 type stepStore struct {
 	rec     Records
 	open    map[string]*stepRecord
-	loops   []*stepRecord // the open loops by their serial
+	loops   []*stepRecord  // the open loops by their serial
+	cellsIn map[string]int // live cells of plain steps by their namespace
 	byWake  heap.Heap[wakingStep]
 	closed  [stepClasses]closedSteps
 	memory  uint64

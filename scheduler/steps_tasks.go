@@ -156,7 +156,7 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 	}
 	s.Order++
 	reply.Options.step = x.linkFrom(request, s.Order)
-	x.count(reply, 1)
+	s.steps.count(reply, 1)
 	if x.isLoop() {
 		s.changeDemand(reply, func() { x.lendOptions(reply) })
 	}
@@ -174,8 +174,8 @@ func (s *State) changeDemand(t *TaskRecord, change func()) {
 }
 
 // count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
-func (x *stepRecord) count(t *TaskRecord, by int) {
-	k := t.link()
+func (l *stepStore) count(t *TaskRecord, by int) {
+	x, k := l.of(t), t.link()
 	x.live += by
 	if k.wave == 0 {
 		x.cells += by
@@ -183,9 +183,16 @@ func (x *stepRecord) count(t *TaskRecord, by int) {
 	if k.phase == admitted {
 		x.admitted += by
 	}
-	x.inWave[k.wave] += by
-	if x.inWave[k.wave] == 0 {
-		delete(x.inWave, k.wave)
+	if k.wave == 0 && !k.inLoop {
+		addToCount(l.cellsIn, t.Namespace, by)
+	}
+	addToCount(x.inWave, k.wave, by)
+}
+
+func addToCount[K comparable](counts map[K]int, key K, by int) {
+	counts[key] += by
+	if counts[key] == 0 {
+		delete(counts, key)
 	}
 }
 
@@ -220,7 +227,7 @@ func (s *State) enterStep(t *TaskRecord) {
 	if x == nil {
 		return
 	}
-	x.count(t, 1)
+	s.steps.count(t, 1)
 	if t.isCell() {
 		x.expect(int(t.link().sender), false)
 	}
@@ -245,7 +252,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 	if x == nil {
 		return
 	}
-	x.count(t, -1)
+	s.steps.count(t, -1)
 	k.phase, k.watched = arriving, x.watched && !t.isCell()
 	s.stepEvent(t)
 	position, isMember := x.positions[t.Namespace]

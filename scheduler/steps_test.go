@@ -89,6 +89,9 @@ func TestMessageWaitsForItsCell(t *testing.T) {
 		"the cell waits for it": {func(s *scene) {
 			s.cell("a", 1)
 			s.end("a-1", Blocked)
+			if hasCell, _ := s.state.StepsIn("c1"); !hasCell {
+				s.t.Error("a reader does not learn of the blocked cell")
+			}
 		}, "> ac0 a"},
 	} {
 		t.Run(name, func(t *testing.T) {

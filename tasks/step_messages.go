@@ -27,7 +27,7 @@ type Messages struct {
 	// Failed has up to 100 failed or cancelled messages, each with its receiver and a *TaskError. The receiver is "?" if there
 	// is none, or if the farm does not tell it.
 	Failed []*NamespaceError
-	// Cells is the number of namespaces in which the task of a step runs or waits for its turn. Loops has the IDs of the loops
+	// Cells is the number of namespaces in which the task of a step is unfinished. Loops has the IDs of the loops
 	// that are in the middle of a round there. Only View.Messages sets them, from feature level 9.
 	Cells int
 	Loops []string
