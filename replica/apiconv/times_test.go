@@ -13,7 +13,7 @@ import (
 // shifted lists the fields that hold log times. ShiftTimes converts them.
 var shifted = []string{
 	"Task.submitted", "Task.started", "Task.finished", "Task.not_before", "Task.deadline", "Job.created", "Job.finished", "Schedule.created",
-	"Namespace.created", "Namespace.changed", "Version.made",
+	"Namespace.created", "Namespace.changed", "Version.made", "Step.began", "Step.active",
 	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
 	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
 	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until", "Deployment.created", "Task.unused_start", "QueueActivity.oldest_due",
