@@ -136,8 +136,9 @@ type Submit struct {
 	// Step is the ID of the plain step whose cell the task is. It needs feature level 9, unless it is empty.
 	Step string
 
-	tie       *tie // not encoded, see tiedSubmits
-	scheduled bool // not encoded: a schedule submits the task
+	tie       *tie   // not encoded, see tiedSubmits
+	scheduled bool   // not encoded: a schedule submits the task
+	attempts  uint32 // not encoded: those of the failed cell that the task replaces
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has

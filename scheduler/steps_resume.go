@@ -45,6 +45,7 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 		}
 		s.forgetFinished(t)
 		x.failed--
+		cell.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
 		s.createTask(cell, nil, x.by)
 	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
 		s.retention.removeRetained(t)

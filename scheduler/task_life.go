@@ -116,7 +116,7 @@ func (s TaskState) Final() bool { return s >= Succeeded }
 // it, or nil for a client's submission.
 func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
 	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, By: by}
+		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.attempts}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
 		t.Options.tie = c.tie
