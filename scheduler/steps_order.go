@@ -18,6 +18,9 @@ import (
 // order. So a round runs in waves: first all cells, then their messages, then the messages of those.
 // A wave enters the lines by the position of the senders, and then in the order of sending. After a
 // failure, the loop admits nothing, and withholds the later messages of that receiver again.
+//
+// A task outside the group sends with the position of the last member on its way. If c0 asks two
+// such tasks, either can answer first. So their answers get the order of the questions.
 
 // maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
 const maxAdmitted = 4096
@@ -32,7 +35,7 @@ func (m heldMessage) Before(o heldMessage) bool {
 	if !a.inLoop {
 		return a.sent < b.sent
 	}
-	return cmp.Or(compare(a.wave, b.wave), compare(a.sender, b.sender), compare(a.sent, b.sent)) < 0
+	return cmp.Or(compare(a.wave, b.wave), compare(a.sender, b.sender), compare(a.parent, b.parent), compare(a.sent, b.sent)) < 0
 }
 
 func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex }
@@ -100,6 +103,7 @@ func (s *State) admit(t *TaskRecord) {
 	s.spend(stepping, t)
 	s.stopWaiting(t)
 	s.renew(t)
+	t.link().rank = cmp.Or(t.link().rank, t.Order)
 	s.touch(t)
 	s.enqueue(t)
 }

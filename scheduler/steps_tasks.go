@@ -16,6 +16,8 @@ type stepLink struct {
 	wave    uint64 // 0 for a cell, and one more than its sender's for a message
 	sender  uint64 // position of the last member on its way; the own position of a cell
 	sent    uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
+	rank    uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
+	parent  uint64 // the rank of the task that has sent it
 	phase   linkPhase
 	inLoop  bool
 	watched bool // it has ended as a message for which a client has waited
@@ -35,12 +37,13 @@ const (
 func (k *stepLink) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, k.id), k.serial)
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.wave), k.sender), k.sent)
+	b = wire.AppendUint(wire.AppendUint(b, k.rank), k.parent)
 	return wire.AppendBool(wire.AppendBool(append(b, byte(k.phase)), k.inLoop), k.watched)
 }
 
 func readStepLink(r *wire.Reader) *stepLink {
 	return &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
-		phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
+		rank: r.Uint(), parent: r.Uint(), phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
 }
 
 // link returns nil unless the task, which can be nil, belongs to a step.
@@ -145,7 +148,9 @@ func (x *stepRecord) linkFrom(parent *TaskRecord, sent uint64) *stepLink {
 	if position, isMember := x.positions[parent.Namespace]; isMember {
 		sender = uint64(position)
 	}
-	return x.newLink(parent.link().wave+1, sender, sent)
+	k := x.newLink(parent.link().wave+1, sender, sent)
+	k.parent = parent.link().rank
+	return k
 }
 
 // linkReply makes a waiting reply a message of its request's open step. reply can be nil.
