@@ -187,6 +187,7 @@ func (s *State) withholdAgain(x *stepRecord, name string) {
 		s.spend(stepping, t)
 		s.dequeue(t)
 		t.dropResumable()
+		s.memory.waits.remove(t)
 		t.NotBefore = 0
 		x.admitted--
 		s.withhold(x, t)
