@@ -34,7 +34,7 @@ type namespaceStore struct {
 	largeOn    map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
 	largeBytes uint64              // size from which a namespace is large
 
-	// changedBytes grows with each record that apply and clear write or delete. It begins at 0 after
+	// changedBytes grows with each record that a change writes or deletes. It begins at 0 after
 	// Load, so rules use only differences. See portion_bytes.go.
 	changedBytes uint64
 

@@ -49,6 +49,7 @@ func (s *State) exceedsEntry(c *Complete, n *NamespaceRecord) bool {
 	var own, replaced uint64
 	add := func(n *NamespaceRecord, d *Delta) {
 		_, whole := s.namespaces.replaced(n, d)
+		whole += s.namespaces.resavedBytes(n, d)
 		own, replaced = own+uint64(d.Size()), replaced+whole
 	}
 	removes := c.Removes

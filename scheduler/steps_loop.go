@@ -67,9 +67,15 @@ func (s *State) createCells(x *stepRecord) {
 		if earlier != nil && !s.retention.needed(earlier.ID, s.moment()) {
 			s.forgetFinished(earlier)
 		}
-		s.spend(stepping, s.createTask(cell, nil, x.by))
+		s.createCell(x, cell)
 		x.created++
 	}
+}
+
+// createCell charges the code too. Each cell stores a copy, and a large one is not in its footprint.
+func (s *State) createCell(x *stepRecord, cell *Submit) {
+	s.spend(stepping, s.createTask(cell, nil, x.by))
+	s.entry.spent[stepping] += uint64(len(cell.Body))
 }
 
 // cellOf returns the submission of a cell in the current round, and checks it like a client's.

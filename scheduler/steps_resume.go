@@ -24,7 +24,7 @@ func (s *State) resumeTasks(x *stepRecord) {
 		list := s.failedInStep(x, x.resumeFrom, failuresPerScan)
 		x.resumeFrom = 0
 		for _, t := range list {
-			if t.link().sent > x.resumed {
+			if t.link().sent > x.resumed || !s.mayDo(stepping) {
 				break
 			}
 			x.resumeFrom = t.link().sent + 1
@@ -46,7 +46,7 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 		s.forgetFinished(t)
 		x.failed--
 		cell.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
-		s.createTask(cell, nil, x.by)
+		s.createCell(x, cell)
 	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
 		s.retention.removeRetained(t)
 		s.reviseMessage(x, t)

@@ -207,6 +207,7 @@ func (d *namespaceStore) saveItems(l *trail, n *NamespaceRecord, c *Delta) {
 			d.chunks.pin(it.Manifest)
 		}
 		d.rec.Put(l.savedKey(step.serial), u.record())
+		d.changedBytes += uint64(u.size)
 		l.steps[len(l.steps)-1] = step
 	} else {
 		d.cutTrail(l, 0, len(l.steps))
@@ -216,6 +217,19 @@ func (d *namespaceStore) saveItems(l *trail, n *NamespaceRecord, c *Delta) {
 		d.cutTrail(l, 0, 1)
 	}
 	d.putTrail(n, l)
+}
+
+// resavedBytes returns the size of the saved items that a delta may make saveItems write again.
+func (d *namespaceStore) resavedBytes(n *NamespaceRecord, c *Delta) uint64 {
+	if !n.hasTrail {
+		return 0
+	}
+	l := d.trailOf(n)
+	b := d.rec.Get(l.savedKey(l.newest().serial))
+	if b == nil || len(d.unsavedItems(n, c, mustUndo(b).previous)) == 0 {
+		return 0
+	}
+	return uint64(len(b))
 }
 
 // unsavedItems returns the present state of the items that a delta changes and a sorted list lacks.
