@@ -76,14 +76,20 @@ func Object[T any](f *Farm, namespace string) *T {
 // Call returns its result, which is nil if it has none, and its error.
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
-	name := f.checkCall(namespace, method)
-	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
-	v, err := f.run(&delivery{Message: Message{Task: task, Arguments: args}})
+	v, err := f.run(f.newCall(namespace, method, args))
 	if v.IsValid() {
 		result = v.Interface()
 	}
 	f.Advance(0)
 	return result, err
+}
+
+// newCall returns the call of a client.
+func (f *Farm) newCall(namespace string, method any, args []any) *delivery {
+	f.t.Helper()
+	name := f.checkCall(namespace, method)
+	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
+	return &delivery{Message: Message{Task: task, Arguments: args}}
 }
 
 // checkCall returns the name of a method, and fails the test unless a client could call it.
@@ -143,6 +149,7 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 	f.must(object.Store()) // the test can have changed the fields
 	d.attempts++
 	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: map[string]string{}}
+	r.Place = d.round.placeOf(d.Namespace)
 	maps.Copy(r.Args, d.Args)
 	maps.Copy(r.Args, f.Args)
 	call := host.TestCall{Method: d.Call, Inputs: d.Inputs, Arguments: d.Arguments, RepliesTo: d.repliesTo}
@@ -161,10 +168,16 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 func (f *Farm) commit(call *delivery, r *host.Recording) {
 	f.t.Helper()
 	own := call.Namespace
+	if r.VotesToStop.Load() && r.Place.Position >= 0 {
+		call.round.votes[own] = true
+	}
 	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && r.EndsTimer(d.timer) })
 	sent, removed := r.Contents()
 	for _, s := range sent {
 		d := &delivery{Message: messageOf(s), encoded: s.Encoded, sender: own, timer: s.Timer, reply: s.Reply}
+		if isTimer := d.Delay > 0 || !d.At.IsZero(); !isTimer {
+			d.round = call.round
+		}
 		f.must(f.checkID(d))
 		if !f.isDuplicate(d, call) {
 			f.add(d)

@@ -77,6 +77,8 @@ func (s *State) addsToBacklog(c Command) bool {
 		t = s.sketchOfRetry(c.ID)
 	case *Replace:
 		t = s.sketchOfRetry(c.Task)
+	case *OpenStep:
+		return s.steps.memory >= s.share()
 	case *OpenJob:
 		return s.memoryOfJobs() >= s.share()
 	default:

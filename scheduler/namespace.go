@@ -34,7 +34,7 @@ type namespaceStore struct {
 	largeOn    map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
 	largeBytes uint64              // size from which a namespace is large
 
-	// changedBytes grows with each record that apply and clear write or delete. It begins at 0 after
+	// changedBytes grows with each record that a change writes or deletes. It begins at 0 after
 	// Load, so rules use only differences. See portion_bytes.go.
 	changedBytes uint64
 
@@ -71,6 +71,7 @@ type NamespaceRecord struct {
 	countedTasks int32      // length of the line in namespaceStore.usage
 	dirty        bool
 	gone         bool
+	hasTrail     bool // see steps_trail.go
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -332,6 +333,7 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 		d.noteDrop(n, now, level)
 		sorted.Delete(&d.existing, n.Name)
 	}
+	d.removeTrail(n)
 	keys := d.variableUseKeys(n.Name, level)
 	var held []Item
 	d.rec.Scan(itemKey(n.Name, ""), "", func(k string, rec []byte) bool {

@@ -29,6 +29,7 @@ const (
 	waking                  // blocked tasks, see transaction_rerun.go
 	turning                 // tasks that leave a line without a worker, so that the next one has its turn
 	avoiding                // retries that wait for a better worker, see task_fault.go
+	stepping                // cells and messages of steps, see steps.go
 	releasing               // tasks that wait for memory, see memory_wait.go
 	copying                 // bytes of forks and restores; portion_bytes.go has this chore and the next three
 	dropping                // bytes of removed namespaces
@@ -70,7 +71,7 @@ func (s *State) mustHold(t *TaskRecord) bool {
 		return false
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
-	return isDoomed || s.rest.wakesIn(t)
+	return isDoomed || s.steps.isEnding(t) || s.rest.wakesIn(t)
 }
 
 // Below the level revokedCancellations, a task that is being cancelled can return to its queue.

@@ -15,6 +15,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
+	"farm/internal/work/round"
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
@@ -61,6 +62,8 @@ const (
 	FrameRemove = 16
 	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs Method.MayTie.
 	FrameCancelTimer = 17
+	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
+	FrameVote = 18
 )
 
 // Events in FrameTemp.
@@ -158,7 +161,8 @@ type Request struct {
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
 	Folder  FolderState
-	Method  *Method // nil unless the task has a namespace
+	Method  *Method     // nil unless the task has a namespace
+	Place   round.Place // only with Method; see round.Pipe for its group
 
 	// YieldAfter is the time after which the process starts no further input; 0: it runs all.
 	YieldAfter time.Duration
@@ -178,6 +182,9 @@ func (r *Request) Append(b []byte) []byte {
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
 	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
 	b = r.Method.appendTies(b)
+	if r.Place.Round > 0 {
+		b = r.Place.Append(append(b, placeMark))
+	}
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
@@ -186,6 +193,9 @@ func (r *Request) Append(b []byte) []byte {
 
 // yieldMark begins Request.YieldAfter.
 const yieldMark = 12
+
+// placeMark begins the place of a method in its step. An earlier program ignores it.
+const placeMark = 9
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
 const encodedMark = 2
@@ -236,6 +246,9 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.readEncoded(in)
 	r.Method.readObject(in)
 	r.Method.readTies(in)
+	if skipMark(in, placeMark) {
+		r.Place = round.Read(in)
+	}
 	if skipMark(in, yieldMark) {
 		r.YieldAfter = time.Duration(in.Int())
 	}
