@@ -287,6 +287,61 @@ func (NamedFile_Scope) EnumDescriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{6, 0}
 }
 
+type ChangeStep_Change int32
+
+const (
+	ChangeStep_UNSPECIFIED ChangeStep_Change = 0
+	ChangeStep_SEAL        ChangeStep_Change = 1 // the client submits no further cell
+	ChangeStep_STOP        ChangeStep_Change = 2 // the loop begins no further round
+	ChangeStep_UNDO        ChangeStep_Change = 3 // ends its tasks; the client then restores Step.changed
+	ChangeStep_REMOVE      ChangeStep_Change = 4 // forgets a loop
+)
+
+// Enum value maps for ChangeStep_Change.
+var (
+	ChangeStep_Change_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "SEAL",
+		2: "STOP",
+		3: "UNDO",
+		4: "REMOVE",
+	}
+	ChangeStep_Change_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"SEAL":        1,
+		"STOP":        2,
+		"UNDO":        3,
+		"REMOVE":      4,
+	}
+)
+
+func (x ChangeStep_Change) Enum() *ChangeStep_Change {
+	p := new(ChangeStep_Change)
+	*p = x
+	return p
+}
+
+func (x ChangeStep_Change) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ChangeStep_Change) Descriptor() protoreflect.EnumDescriptor {
+	return file_farm_proto_enumTypes[4].Descriptor()
+}
+
+func (ChangeStep_Change) Type() protoreflect.EnumType {
+	return &file_farm_proto_enumTypes[4]
+}
+
+func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ChangeStep_Change.Descriptor instead.
+func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{208, 0}
+}
+
 type Calls struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Calls         []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
@@ -402,6 +457,10 @@ type Call struct {
 	//	*Call_Hear
 	//	*Call_ListMapTasks
 	//	*Call_ListMessages
+	//	*Call_OpenStep
+	//	*Call_ChangeStep
+	//	*Call_GetStep
+	//	*Call_ListLoops
 	//	*Call_Get
 	//	*Call_Set
 	//	*Call_Delete
@@ -670,6 +729,42 @@ func (x *Call) GetListMessages() *ListMessages {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListMessages); ok {
 			return x.ListMessages
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetOpenStep() *OpenStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_OpenStep); ok {
+			return x.OpenStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetChangeStep() *ChangeStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ChangeStep); ok {
+			return x.ChangeStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetStep() *GetStep {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetStep); ok {
+			return x.GetStep
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListLoops() *ListLoops {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListLoops); ok {
+			return x.ListLoops
 		}
 	}
 	return nil
@@ -1211,6 +1306,22 @@ type Call_ListMessages struct {
 	ListMessages *ListMessages `protobuf:"bytes,2100,opt,name=list_messages,json=listMessages,proto3,oneof"`
 }
 
+type Call_OpenStep struct {
+	OpenStep *OpenStep `protobuf:"bytes,2300,opt,name=open_step,json=openStep,proto3,oneof"`
+}
+
+type Call_ChangeStep struct {
+	ChangeStep *ChangeStep `protobuf:"bytes,2301,opt,name=change_step,json=changeStep,proto3,oneof"`
+}
+
+type Call_GetStep struct {
+	GetStep *GetStep `protobuf:"bytes,2302,opt,name=get_step,json=getStep,proto3,oneof"`
+}
+
+type Call_ListLoops struct {
+	ListLoops *ListLoops `protobuf:"bytes,2303,opt,name=list_loops,json=listLoops,proto3,oneof"`
+}
+
 type Call_Get struct {
 	Get *GetKey `protobuf:"bytes,20,opt,name=get,proto3,oneof"`
 }
@@ -1451,6 +1562,14 @@ func (*Call_ListMapTasks) isCall_Op() {}
 
 func (*Call_ListMessages) isCall_Op() {}
 
+func (*Call_OpenStep) isCall_Op() {}
+
+func (*Call_ChangeStep) isCall_Op() {}
+
+func (*Call_GetStep) isCall_Op() {}
+
+func (*Call_ListLoops) isCall_Op() {}
+
 func (*Call_Get) isCall_Op() {}
 
 func (*Call_Set) isCall_Op() {}
@@ -1571,6 +1690,8 @@ type Reply struct {
 	//	*Reply_Activity
 	//	*Reply_CallCounts
 	//	*Reply_Messages
+	//	*Reply_Step
+	//	*Reply_Loops
 	//	*Reply_Variable
 	//	*Reply_Variables
 	//	*Reply_Namespaces
@@ -1731,6 +1852,24 @@ func (x *Reply) GetMessages() *MessageList {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Messages); ok {
 			return x.Messages
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetStep() *Step {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Step); ok {
+			return x.Step
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetLoops() *LoopList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Loops); ok {
+			return x.Loops
 		}
 	}
 	return nil
@@ -1967,6 +2106,14 @@ type Reply_Messages struct {
 	Messages *MessageList `protobuf:"bytes,2100,opt,name=messages,proto3,oneof"`
 }
 
+type Reply_Step struct {
+	Step *Step `protobuf:"bytes,2300,opt,name=step,proto3,oneof"` // for OpenStep, ChangeStep, GetStep
+}
+
+type Reply_Loops struct {
+	Loops *LoopList `protobuf:"bytes,2303,opt,name=loops,proto3,oneof"`
+}
+
 type Reply_Variable struct {
 	Variable *Variable `protobuf:"bytes,20,opt,name=variable,proto3,oneof"`
 }
@@ -2068,6 +2215,10 @@ func (*Reply_Activity) isReply_Result() {}
 func (*Reply_CallCounts) isReply_Result() {}
 
 func (*Reply_Messages) isReply_Result() {}
+
+func (*Reply_Step) isReply_Result() {}
+
+func (*Reply_Loops) isReply_Result() {}
 
 func (*Reply_Variable) isReply_Result() {}
 
@@ -2692,7 +2843,9 @@ type Submit struct {
 	ReuseJob string `protobuf:"bytes,1180,opt,name=reuse_job,json=reuseJob,proto3" json:"reuse_job,omitempty"` // with reuse, unless it is empty: only the tasks of this job count. From feature level 5
 	// ID of a task that must exist before the farm creates this one; otherwise the reply is the error NOT_FOUND. Unanswered
 	// calls can overtake each other, and this keeps their order. Nodes ignore this field below feature level 8.
-	Follows       string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
+	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
+	// ID of the step whose cell the task is. Before its OpenStep, the reply is the error NOT_FOUND. From feature level 9.
+	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2989,6 +3142,13 @@ func (x *Submit) GetReuseJob() string {
 func (x *Submit) GetFollows() string {
 	if x != nil {
 		return x.Follows
+	}
+	return ""
+}
+
+func (x *Submit) GetStep() string {
+	if x != nil {
+		return x.Step
 	}
 	return ""
 }
@@ -5676,6 +5836,7 @@ type RestoreNamespace struct {
 	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Unless it is 0, the task fails if the namespace has another version at its turn. From feature level 8.
 	Expected      uint64 `protobuf:"varint,2100,opt,name=expected,proto3" json:"expected,omitempty"`
+	Step          string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"` // replaces the versions: the task takes back this step, after its ChangeStep. From feature level 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5736,6 +5897,13 @@ func (x *RestoreNamespace) GetExpected() uint64 {
 		return x.Expected
 	}
 	return 0
+}
+
+func (x *RestoreNamespace) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
 }
 
 // ForkNamespace copies a namespace. The copy contains the items that the namespace has when the
@@ -10851,7 +11019,9 @@ type MessageList struct {
 	Due   uint64                 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
-	Failed        []*Task `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Failed        []*Task  `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Cells         uint64   `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"` // namespaces in which the cell of a plain step is unfinished
+	Loops         []string `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`  // loops in the middle of a round there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10896,6 +11066,20 @@ func (x *MessageList) GetDue() uint64 {
 func (x *MessageList) GetFailed() []*Task {
 	if x != nil {
 		return x.Failed
+	}
+	return nil
+}
+
+func (x *MessageList) GetCells() uint64 {
+	if x != nil {
+		return x.Cells
+	}
+	return 0
+}
+
+func (x *MessageList) GetLoops() []string {
+	if x != nil {
+		return x.Loops
 	}
 	return nil
 }
@@ -14752,7 +14936,8 @@ type Complete struct {
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
-	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"` // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	VotesToStop   bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14965,6 +15150,13 @@ func (x *Complete) GetBundle() []byte {
 func (x *Complete) GetRemoves() bool {
 	if x != nil {
 		return x.Removes
+	}
+	return false
+}
+
+func (x *Complete) GetVotesToStop() bool {
+	if x != nil {
+		return x.VotesToStop
 	}
 	return false
 }
@@ -16070,12 +16262,14 @@ type Assign struct {
 	Folder      string `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`    // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
-	Deployment    string   `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
-	Slots         uint32   `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                           // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
-	Pool          string   `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                              // name of these slots, which all patterns of a service share
-	Receivers     []string `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                    // for a cell: the structs whose deployed methods its namespace runs
-	MayRemove     bool     `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
-	OtherCode     string   `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
+	Deployment    string     `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	Slots         uint32     `protobuf:"varint,155,opt,name=slots,proto3" json:"slots,omitempty"`                             // the call takes one of so many slots that the worker has for its deployment alone; 0: an ordinary slot
+	Pool          string     `protobuf:"bytes,156,opt,name=pool,proto3" json:"pool,omitempty"`                                // name of these slots, which all patterns of a service share
+	Receivers     []string   `protobuf:"bytes,115,rep,name=receivers,proto3" json:"receivers,omitempty"`                      // for a cell: the structs whose deployed methods its namespace runs
+	MayRemove     bool       `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"`   // for methods: the farm has feature level 7, so every leader knows Complete.removes
+	OtherCode     string     `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`    // for a client's call without a deployment: a message with another program that waits in the namespace
+	Step          *StepPlace `protobuf:"bytes,160,opt,name=step,proto3" json:"step,omitempty"`                                // for the cells and messages of a step that the farm has recorded
+	KnowsSteps    bool       `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"` // the farm has feature level 9, so every node can load code that uses farm.Round
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16467,6 +16661,90 @@ func (x *Assign) GetOtherCode() string {
 	return ""
 }
 
+func (x *Assign) GetStep() *StepPlace {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *Assign) GetKnowsSteps() bool {
+	if x != nil {
+		return x.KnowsSteps
+	}
+	return false
+}
+
+// StepPlace is the place of a task in a step.
+type StepPlace struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Round    uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`         // from 1
+	Position int32                  `protobuf:"zigzag32,2,opt,name=position,proto3" json:"position,omitempty"` // of the task's namespace in the group; -1 if it is outside
+	// The worker keeps 64 groups of a stream in numbered slots. If group is empty, the slot has it.
+	GroupSlot     uint32   `protobuf:"varint,3,opt,name=group_slot,json=groupSlot,proto3" json:"group_slot,omitempty"`
+	Group         []string `protobuf:"bytes,4,rep,name=group,proto3" json:"group,omitempty"` // replaces the content of the slot
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepPlace) Reset() {
+	*x = StepPlace{}
+	mi := &file_farm_proto_msgTypes[167]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepPlace) ProtoMessage() {}
+
+func (x *StepPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[167]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
+func (*StepPlace) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{167}
+}
+
+func (x *StepPlace) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *StepPlace) GetPosition() int32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *StepPlace) GetGroupSlot() uint32 {
+	if x != nil {
+		return x.GroupSlot
+	}
+	return 0
+}
+
+func (x *StepPlace) GetGroup() []string {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -16482,7 +16760,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16494,7 +16772,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16507,7 +16785,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16564,7 +16842,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16576,7 +16854,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16589,7 +16867,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16624,7 +16902,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16636,7 +16914,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16649,7 +16927,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16678,7 +16956,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16690,7 +16968,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16703,7 +16981,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16734,7 +17012,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16746,7 +17024,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16759,7 +17037,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16799,7 +17077,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16811,7 +17089,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16824,7 +17102,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16873,7 +17151,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16885,7 +17163,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16898,7 +17176,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16927,7 +17205,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16939,7 +17217,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16952,7 +17230,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16988,7 +17266,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17000,7 +17278,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17013,7 +17291,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17050,7 +17328,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17062,7 +17340,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17075,7 +17353,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17122,7 +17400,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17134,7 +17412,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17147,7 +17425,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Commit) GetId() string {
@@ -17190,7 +17468,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17202,7 +17480,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17215,7 +17493,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17266,7 +17544,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17278,7 +17556,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17291,7 +17569,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17333,7 +17611,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17345,7 +17623,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17358,7 +17636,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17386,7 +17664,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17398,7 +17676,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17411,7 +17689,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17444,7 +17722,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17456,7 +17734,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17469,7 +17747,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17528,7 +17806,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17540,7 +17818,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17553,7 +17831,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17607,7 +17885,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17619,7 +17897,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17632,7 +17910,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 type RemoveRequest struct {
@@ -17644,7 +17922,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17656,7 +17934,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17669,7 +17947,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17690,7 +17968,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17702,7 +17980,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17715,7 +17993,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17747,7 +18025,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17759,7 +18037,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17772,7 +18050,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 type TrustReply struct {
@@ -17784,7 +18062,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17796,7 +18074,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17809,7 +18087,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17833,7 +18111,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17845,7 +18123,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17858,7 +18136,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Security) GetMode() string {
@@ -17911,7 +18189,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17923,7 +18201,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17936,7 +18214,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Token) GetId() string {
@@ -18042,7 +18320,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18054,7 +18332,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18067,7 +18345,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18101,7 +18379,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18113,7 +18391,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18126,7 +18404,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18145,7 +18423,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18157,7 +18435,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18170,7 +18448,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18189,7 +18467,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18201,7 +18479,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18214,7 +18492,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18236,7 +18514,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18248,7 +18526,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18261,7 +18539,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18288,7 +18566,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18300,7 +18578,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18313,7 +18591,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18333,7 +18611,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18345,7 +18623,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18358,7 +18636,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18377,7 +18655,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18389,7 +18667,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18402,7 +18680,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18426,7 +18704,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18438,7 +18716,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18451,7 +18729,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18506,7 +18784,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18518,7 +18796,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18531,7 +18809,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18550,7 +18828,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18562,7 +18840,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18575,7 +18853,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18588,7 +18866,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18600,7 +18878,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18613,7 +18891,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18635,7 +18913,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18647,7 +18925,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18660,7 +18938,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18693,7 +18971,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18705,7 +18983,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18718,7 +18996,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18731,7 +19009,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18743,7 +19021,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18756,12 +19034,499 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *BackupData) GetData() []byte {
 	if x != nil {
 		return x.Data
+	}
+	return nil
+}
+
+// OpenStep begins a step, or continues the one with its ID. The client of a plain step then submits the cells. From feature level 9.
+type OpenStep struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespaces []string               `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Messages   bool                   `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"` // the client waits for the messages
+	Resume     bool                   `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`     // failed cells run again
+	Rounds     uint64                 `protobuf:"varint,5,opt,name=rounds,proto3" json:"rounds,omitempty"`     // 0: a plain step
+	// The cell of a loop, as for the first namespace. With resume, failed messages run again with its program and options.
+	Task          *Submit `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`
+	Details       bool    `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"` // as in GetStep
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenStep) Reset() {
+	*x = OpenStep{}
+	mi := &file_farm_proto_msgTypes[207]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenStep) ProtoMessage() {}
+
+func (x *OpenStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[207]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
+func (*OpenStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{207}
+}
+
+func (x *OpenStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *OpenStep) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *OpenStep) GetMessages() bool {
+	if x != nil {
+		return x.Messages
+	}
+	return false
+}
+
+func (x *OpenStep) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *OpenStep) GetRounds() uint64 {
+	if x != nil {
+		return x.Rounds
+	}
+	return 0
+}
+
+func (x *OpenStep) GetTask() *Submit {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *OpenStep) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
+// ChangeStep changes a step. From feature level 9.
+type ChangeStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Change        ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeStep) Reset() {
+	*x = ChangeStep{}
+	mi := &file_farm_proto_msgTypes[208]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeStep) ProtoMessage() {}
+
+func (x *ChangeStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[208]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
+func (*ChangeStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{208}
+}
+
+func (x *ChangeStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ChangeStep) GetChange() ChangeStep_Change {
+	if x != nil {
+		return x.Change
+	}
+	return ChangeStep_UNSPECIFIED
+}
+
+type GetStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Details       bool                   `protobuf:"varint,2,opt,name=details,proto3" json:"details,omitempty"` // the answer has the lists
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetStep) Reset() {
+	*x = GetStep{}
+	mi := &file_farm_proto_msgTypes[209]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetStep) ProtoMessage() {}
+
+func (x *GetStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[209]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
+func (*GetStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{209}
+}
+
+func (x *GetStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *GetStep) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
+// ListLoops asks for the running, failed and recently stopped loops.
+type ListLoops struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLoops) Reset() {
+	*x = ListLoops{}
+	mi := &file_farm_proto_msgTypes[210]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLoops) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLoops) ProtoMessage() {}
+
+func (x *ListLoops) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[210]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
+func (*ListLoops) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{210}
+}
+
+// Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
+type Step struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Undone   bool                   `protobuf:"varint,2,opt,name=undone,proto3" json:"undone,omitempty"`
+	Began    int64                  `protobuf:"varint,3,opt,name=began,proto3" json:"began,omitempty"`
+	Active   int64                  `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"` // time of its last event
+	Cells    uint64                 `protobuf:"varint,5,opt,name=cells,proto3" json:"cells,omitempty"`   // unfinished ones, like messages
+	Messages uint64                 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Of a loop.
+	State    string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
+	Rounds   uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	Done     uint64 `protobuf:"varint,9,opt,name=done,proto3" json:"done,omitempty"`
+	Stopping bool   `protobuf:"varint,10,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Agreed   bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`  // all namespaces have voted to stop
+	Problem  string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // the reason why it does not continue, or empty
+	Work     string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`       // the beginning of its code, or its method
+	// Details. The numbers are positions in namespaces.
+	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
+	Succeeded     []uint32          `protobuf:"varint,22,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`                                                                    // the cell of a plain step has succeeded
+	Overtaken     []uint32          `protobuf:"varint,23,rep,packed,name=overtaken,proto3" json:"overtaken,omitempty"`                                                                    // a message has succeeded before the cell
+	Changed       []uint32          `protobuf:"varint,24,rep,packed,name=changed,proto3" json:"changed,omitempty"`                                                                        // an undo must restore the namespace
+	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
+	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
+	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages of a loop, as in MessageList
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_farm_proto_msgTypes[211]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[211]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{211}
+}
+
+func (x *Step) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Step) GetUndone() bool {
+	if x != nil {
+		return x.Undone
+	}
+	return false
+}
+
+func (x *Step) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *Step) GetActive() int64 {
+	if x != nil {
+		return x.Active
+	}
+	return 0
+}
+
+func (x *Step) GetCells() uint64 {
+	if x != nil {
+		return x.Cells
+	}
+	return 0
+}
+
+func (x *Step) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *Step) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Step) GetRounds() uint64 {
+	if x != nil {
+		return x.Rounds
+	}
+	return 0
+}
+
+func (x *Step) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *Step) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *Step) GetAgreed() bool {
+	if x != nil {
+		return x.Agreed
+	}
+	return false
+}
+
+func (x *Step) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Step) GetWork() string {
+	if x != nil {
+		return x.Work
+	}
+	return ""
+}
+
+func (x *Step) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *Step) GetTasks() []string {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Step) GetSucceeded() []uint32 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return nil
+}
+
+func (x *Step) GetOvertaken() []uint32 {
+	if x != nil {
+		return x.Overtaken
+	}
+	return nil
+}
+
+func (x *Step) GetChanged() []uint32 {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *Step) GetReplaced() []uint32 {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *Step) GetObstacles() map[uint32]string {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+func (x *Step) GetFailed() []*Task {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+type LoopList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Loops         []*Step                `protobuf:"bytes,1,rep,name=loops,proto3" json:"loops,omitempty"` // with namespaces, but no other details
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoopList) Reset() {
+	*x = LoopList{}
+	mi := &file_farm_proto_msgTypes[212]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoopList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoopList) ProtoMessage() {}
+
+func (x *LoopList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[212]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
+func (*LoopList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{212}
+}
+
+func (x *LoopList) GetLoops() []*Step {
+	if x != nil {
+		return x.Loops
 	}
 	return nil
 }
@@ -18775,7 +19540,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x97\x1e\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xe9\x1f\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -18800,7 +19565,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06detach\x18\x7f \x01(\v2\x0f.farm.v1.DetachH\x00R\x06detach\x12$\n" +
 	"\x04hear\x18\x98\x11 \x01(\v2\r.farm.v1.HearH\x00R\x04hear\x12>\n" +
 	"\x0elist_map_tasks\x18\xe1\x01 \x01(\v2\x15.farm.v1.ListMapTasksH\x00R\flistMapTasks\x12=\n" +
-	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x12#\n" +
+	"\rlist_messages\x18\xb4\x10 \x01(\v2\x15.farm.v1.ListMessagesH\x00R\flistMessages\x121\n" +
+	"\topen_step\x18\xfc\x11 \x01(\v2\x11.farm.v1.OpenStepH\x00R\bopenStep\x127\n" +
+	"\vchange_step\x18\xfd\x11 \x01(\v2\x13.farm.v1.ChangeStepH\x00R\n" +
+	"changeStep\x12.\n" +
+	"\bget_step\x18\xfe\x11 \x01(\v2\x10.farm.v1.GetStepH\x00R\agetStep\x124\n" +
+	"\n" +
+	"list_loops\x18\xff\x11 \x01(\v2\x12.farm.v1.ListLoopsH\x00R\tlistLoops\x12#\n" +
 	"\x03get\x18\x14 \x01(\v2\x0f.farm.v1.GetKeyH\x00R\x03get\x12#\n" +
 	"\x03set\x18\x15 \x01(\v2\x0f.farm.v1.SetKeyH\x00R\x03set\x12,\n" +
 	"\x06delete\x18\x16 \x01(\v2\x12.farm.v1.DeleteKeyH\x00R\x06delete\x12B\n" +
@@ -18864,7 +19635,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\x98\f\n" +
+	"\x02op\"\xea\f\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x10\n" +
@@ -18879,7 +19650,9 @@ const file_farm_proto_rawDesc = "" +
 	"\bactivity\x18} \x01(\v2\x11.farm.v1.ActivityH\x00R\bactivity\x126\n" +
 	"\vcall_counts\x18~ \x01(\v2\x13.farm.v1.CallCountsH\x00R\n" +
 	"callCounts\x123\n" +
-	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12/\n" +
+	"\bmessages\x18\xb4\x10 \x01(\v2\x14.farm.v1.MessageListH\x00R\bmessages\x12$\n" +
+	"\x04step\x18\xfc\x11 \x01(\v2\r.farm.v1.StepH\x00R\x04step\x12*\n" +
+	"\x05loops\x18\xff\x11 \x01(\v2\x11.farm.v1.LoopListH\x00R\x05loops\x12/\n" +
 	"\bvariable\x18\x14 \x01(\v2\x11.farm.v1.VariableH\x00R\bvariable\x126\n" +
 	"\tvariables\x18\x84\x02 \x01(\v2\x15.farm.v1.VariableListH\x00R\tvariables\x128\n" +
 	"\n" +
@@ -18970,7 +19743,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xed\b\n" +
+	" \x01(\tR\rchangedCommon\"\x82\t\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -19013,7 +19786,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x12\x15\n" +
 	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x12\x1c\n" +
 	"\treuse_job\x18\x9c\t \x01(\tR\breuseJob\x12\x18\n" +
-	"\afollows\x18j \x01(\tR\afollows\x1a<\n" +
+	"\afollows\x18j \x01(\tR\afollows\x12\x13\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -19220,12 +19994,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06cancel\x18} \x01(\bR\x06cancel\"*\n" +
 	"\n" +
 	"GetHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"w\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x8c\x01\n" +
 	"\x10RestoreNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1b\n" +
-	"\bexpected\x18\xb4\x10 \x01(\x04R\bexpected\"Q\n" +
+	"\bexpected\x18\xb4\x10 \x01(\x04R\bexpected\x12\x13\n" +
+	"\x04step\x18\xfc\x11 \x01(\tR\x04step\"Q\n" +
 	"\rForkNamespace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -19728,10 +20503,12 @@ const file_farm_proto_rawDesc = "" +
 	"\aorigins\x18\x01 \x03(\tR\aorigins\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x02 \x03(\tR\n" +
-	"namespaces\"F\n" +
+	"namespaces\"t\n" +
 	"\vMessageList\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
-	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\"f\n" +
+	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x15\n" +
+	"\x05cells\x18\xfc\x11 \x01(\x04R\x05cells\x12\x15\n" +
+	"\x05loops\x18\xfd\x11 \x03(\tR\x05loops\"f\n" +
 	"\fVariableInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -20097,7 +20874,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xc7\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xec\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -20125,7 +20902,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x17\n" +
 	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\x12\x19\n" +
-	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\"\x96\x01\n" +
+	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\x12#\n" +
+	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -20201,7 +20979,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xbc\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\x87\r\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -20262,7 +21040,16 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
 	"\n" +
-	"other_code\x18\xee\x0e \x01(\tR\totherCode\"\xc3\x01\n" +
+	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
+	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12 \n" +
+	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
+	"knowsSteps\"r\n" +
+	"\tStepPlace\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
+	"\n" +
+	"group_slot\x18\x03 \x01(\rR\tgroupSlot\x12\x14\n" +
+	"\x05group\x18\x04 \x03(\tR\x05group\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -20430,7 +21217,62 @@ const file_farm_proto_rawDesc = "" +
 	"\rBackupRequest\" \n" +
 	"\n" +
 	"BackupData\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data*\x9a\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xc5\x01\n" +
+	"\bOpenStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\tR\n" +
+	"namespaces\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\bR\bmessages\x12\x16\n" +
+	"\x06resume\x18\x04 \x01(\bR\x06resume\x12\x16\n" +
+	"\x06rounds\x18\x05 \x01(\x04R\x06rounds\x12#\n" +
+	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
+	"\adetails\x18\a \x01(\bR\adetails\"\x95\x01\n" +
+	"\n" +
+	"ChangeStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"C\n" +
+	"\x06Change\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\b\n" +
+	"\x04SEAL\x10\x01\x12\b\n" +
+	"\x04STOP\x10\x02\x12\b\n" +
+	"\x04UNDO\x10\x03\x12\n" +
+	"\n" +
+	"\x06REMOVE\x10\x04\"3\n" +
+	"\aGetStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\adetails\x18\x02 \x01(\bR\adetails\"\v\n" +
+	"\tListLoops\"\xfb\x04\n" +
+	"\x04Step\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
+	"\x05began\x18\x03 \x01(\x03R\x05began\x12\x16\n" +
+	"\x06active\x18\x04 \x01(\x03R\x06active\x12\x14\n" +
+	"\x05cells\x18\x05 \x01(\x04R\x05cells\x12\x1a\n" +
+	"\bmessages\x18\x06 \x01(\x04R\bmessages\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
+	"\x06rounds\x18\b \x01(\x04R\x06rounds\x12\x12\n" +
+	"\x04done\x18\t \x01(\x04R\x04done\x12\x1a\n" +
+	"\bstopping\x18\n" +
+	" \x01(\bR\bstopping\x12\x16\n" +
+	"\x06agreed\x18\v \x01(\bR\x06agreed\x12\x18\n" +
+	"\aproblem\x18\f \x01(\tR\aproblem\x12\x12\n" +
+	"\x04work\x18\r \x01(\tR\x04work\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x14 \x03(\tR\n" +
+	"namespaces\x12\x14\n" +
+	"\x05tasks\x18\x15 \x03(\tR\x05tasks\x12\x1c\n" +
+	"\tsucceeded\x18\x16 \x03(\rR\tsucceeded\x12\x1c\n" +
+	"\tovertaken\x18\x17 \x03(\rR\tovertaken\x12\x18\n" +
+	"\achanged\x18\x18 \x03(\rR\achanged\x12\x1a\n" +
+	"\breplaced\x18\x19 \x03(\rR\breplaced\x12:\n" +
+	"\tobstacles\x18\x1a \x03(\v2\x1c.farm.v1.Step.ObstaclesEntryR\tobstacles\x12%\n" +
+	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x1a<\n" +
+	"\x0eObstaclesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"/\n" +
+	"\bLoopList\x12#\n" +
+	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops*\x9a\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -20505,573 +21347,594 @@ func file_farm_proto_rawDescGZIP() []byte {
 	return file_farm_proto_rawDescData
 }
 
-var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 215)
+var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 223)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
 	(Ending)(0),               // 2: farm.v1.Ending
 	(NamedFile_Scope)(0),      // 3: farm.v1.NamedFile.Scope
-	(*Calls)(nil),             // 4: farm.v1.Calls
-	(*Replies)(nil),           // 5: farm.v1.Replies
-	(*Call)(nil),              // 6: farm.v1.Call
-	(*Reply)(nil),             // 7: farm.v1.Reply
-	(*Error)(nil),             // 8: farm.v1.Error
-	(*Work)(nil),              // 9: farm.v1.Work
-	(*NamedFile)(nil),         // 10: farm.v1.NamedFile
-	(*LeftFiles)(nil),         // 11: farm.v1.LeftFiles
-	(*Submit)(nil),            // 12: farm.v1.Submit
-	(*RetryTask)(nil),         // 13: farm.v1.RetryTask
-	(*DropTask)(nil),          // 14: farm.v1.DropTask
-	(*ChangeTasks)(nil),       // 15: farm.v1.ChangeTasks
-	(*Refusals)(nil),          // 16: farm.v1.Refusals
-	(*Refusal)(nil),           // 17: farm.v1.Refusal
-	(*Schedule)(nil),          // 18: farm.v1.Schedule
-	(*ScheduleList)(nil),      // 19: farm.v1.ScheduleList
-	(*PutSchedule)(nil),       // 20: farm.v1.PutSchedule
-	(*GetSchedule)(nil),       // 21: farm.v1.GetSchedule
-	(*ListSchedules)(nil),     // 22: farm.v1.ListSchedules
-	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
-	(*Deployment)(nil),        // 24: farm.v1.Deployment
-	(*Signature)(nil),         // 25: farm.v1.Signature
-	(*ReadObject)(nil),        // 26: farm.v1.ReadObject
-	(*ListMethods)(nil),       // 27: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 28: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 29: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 30: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 31: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 32: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 33: farm.v1.Unique
-	(*ListQueues)(nil),        // 34: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 35: farm.v1.SetQueue
-	(*Rate)(nil),              // 36: farm.v1.Rate
-	(*QueueList)(nil),         // 37: farm.v1.QueueList
-	(*Queue)(nil),             // 38: farm.v1.Queue
-	(*QueueKey)(nil),          // 39: farm.v1.QueueKey
-	(*Wait)(nil),              // 40: farm.v1.Wait
-	(*Cancel)(nil),            // 41: farm.v1.Cancel
-	(*Hear)(nil),              // 42: farm.v1.Hear
-	(*Detach)(nil),            // 43: farm.v1.Detach
-	(*GetTask)(nil),           // 44: farm.v1.GetTask
-	(*ListTasks)(nil),         // 45: farm.v1.ListTasks
-	(*GetKey)(nil),            // 46: farm.v1.GetKey
-	(*SetKey)(nil),            // 47: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 48: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 49: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 50: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 51: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 52: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 53: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 54: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 55: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 56: farm.v1.CheckCode
-	(*Findings)(nil),          // 57: farm.v1.Findings
-	(*Finding)(nil),           // 58: farm.v1.Finding
-	(*OpenJob)(nil),           // 59: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 60: farm.v1.JobSpec
-	(*Here)(nil),              // 61: farm.v1.Here
-	(*FileID)(nil),            // 62: farm.v1.FileID
-	(*SealJob)(nil),           // 63: farm.v1.SealJob
-	(*GetJob)(nil),            // 64: farm.v1.GetJob
-	(*LimitJob)(nil),          // 65: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 66: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 67: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 68: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 69: farm.v1.JobLimits
-	(*Receipt)(nil),           // 70: farm.v1.Receipt
-	(*ListJobs)(nil),          // 71: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 72: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 73: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 74: farm.v1.StopWorker
-	(*Task)(nil),              // 75: farm.v1.Task
-	(*AttemptLog)(nil),        // 76: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 77: farm.v1.TaskError
-	(*Outcome)(nil),           // 78: farm.v1.Outcome
-	(*SlowStep)(nil),          // 79: farm.v1.SlowStep
-	(*InputError)(nil),        // 80: farm.v1.InputError
-	(*FailureList)(nil),       // 81: farm.v1.FailureList
-	(*Failure)(nil),           // 82: farm.v1.Failure
-	(*TaskList)(nil),          // 83: farm.v1.TaskList
-	(*InputRange)(nil),        // 84: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 85: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 86: farm.v1.GetActivity
-	(*Activity)(nil),          // 87: farm.v1.Activity
-	(*CountCalls)(nil),        // 88: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 89: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 90: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 91: farm.v1.GetOverview
-	(*Overview)(nil),          // 92: farm.v1.Overview
-	(*QueueActivity)(nil),     // 93: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 94: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 95: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 96: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 97: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 98: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 99: farm.v1.GetWork
-	(*TaskWork)(nil),          // 100: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 101: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 102: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 103: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 104: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 105: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 106: farm.v1.Variable
-	(*NamespaceList)(nil),     // 107: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 108: farm.v1.Namespace
-	(*History)(nil),           // 109: farm.v1.History
-	(*Version)(nil),           // 110: farm.v1.Version
-	(*ListMessages)(nil),      // 111: farm.v1.ListMessages
-	(*MessageList)(nil),       // 112: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 113: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 114: farm.v1.Declaration
-	(*Job)(nil),               // 115: farm.v1.Job
-	(*JobWorker)(nil),         // 116: farm.v1.JobWorker
-	(*Straggler)(nil),         // 117: farm.v1.Straggler
-	(*JobWait)(nil),           // 118: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 119: farm.v1.RemoveJob
-	(*JobList)(nil),           // 120: farm.v1.JobList
-	(*Status)(nil),            // 121: farm.v1.Status
-	(*Retention)(nil),         // 122: farm.v1.Retention
-	(*QueueRetention)(nil),    // 123: farm.v1.QueueRetention
-	(*Problem)(nil),           // 124: farm.v1.Problem
-	(*LimitUsage)(nil),        // 125: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 126: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 127: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 128: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 129: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 130: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 131: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 132: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 133: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 134: farm.v1.TidyReply
-	(*Mark)(nil),              // 135: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 136: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 137: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 138: farm.v1.WatchRequest
-	(*Event)(nil),             // 139: farm.v1.Event
-	(*Output)(nil),            // 140: farm.v1.Output
-	(*Progress)(nil),          // 141: farm.v1.Progress
-	(*FromWorker)(nil),        // 142: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 143: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 144: farm.v1.CheckpointReply
-	(*Use)(nil),               // 145: farm.v1.Use
-	(*SlotShortage)(nil),      // 146: farm.v1.SlotShortage
-	(*Slots)(nil),             // 147: farm.v1.Slots
-	(*Hello)(nil),             // 148: farm.v1.Hello
-	(*Resources)(nil),         // 149: farm.v1.Resources
-	(*Usage)(nil),             // 150: farm.v1.Usage
-	(*LocateRequest)(nil),     // 151: farm.v1.LocateRequest
-	(*Location)(nil),          // 152: farm.v1.Location
-	(*Piece)(nil),             // 153: farm.v1.Piece
-	(*AttemptRef)(nil),        // 154: farm.v1.AttemptRef
-	(*Complete)(nil),          // 155: farm.v1.Complete
-	(*Condition)(nil),         // 156: farm.v1.Condition
-	(*Item)(nil),              // 157: farm.v1.Item
-	(*Manifest)(nil),          // 158: farm.v1.Manifest
-	(*Attachments)(nil),       // 159: farm.v1.Attachments
-	(*Executable)(nil),        // 160: farm.v1.Executable
-	(*OfferParts)(nil),        // 161: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 162: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 163: farm.v1.PutParts
-	(*PartsKept)(nil),         // 164: farm.v1.PartsKept
-	(*GetParts)(nil),          // 165: farm.v1.GetParts
-	(*PartsFound)(nil),        // 166: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 167: farm.v1.ToWorker
-	(*Instruction)(nil),       // 168: farm.v1.Instruction
-	(*Welcome)(nil),           // 169: farm.v1.Welcome
-	(*Assign)(nil),            // 170: farm.v1.Assign
-	(*Dependency)(nil),        // 171: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 172: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 173: farm.v1.TimerChange
-	(*Misfit)(nil),            // 174: farm.v1.Misfit
-	(*Load)(nil),              // 175: farm.v1.Load
-	(*Shared)(nil),            // 176: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 177: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 178: farm.v1.Stamp
-	(*Access)(nil),            // 179: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 180: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 181: farm.v1.Commit
-	(*ReadVariables)(nil),     // 182: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 183: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 184: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 185: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 186: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 187: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 188: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 189: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 190: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 191: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 192: farm.v1.TrustReply
-	(*Security)(nil),          // 193: farm.v1.Security
-	(*Token)(nil),             // 194: farm.v1.Token
-	(*CreateToken)(nil),       // 195: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 196: farm.v1.ListTokens
-	(*TokenList)(nil),         // 197: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 198: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 199: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 200: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 201: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 202: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 203: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 204: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 205: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 206: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 207: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 208: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 209: farm.v1.BackupData
-	nil,                       // 210: farm.v1.Work.ArgsEntry
-	nil,                       // 211: farm.v1.Work.FilesEntry
-	nil,                       // 212: farm.v1.Submit.ResourcesEntry
-	nil,                       // 213: farm.v1.JobSpec.FilesEntry
-	nil,                       // 214: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 215: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 216: farm.v1.Overview.TasksEntry
-	nil,                       // 217: farm.v1.TaskWork.FilesEntry
-	nil,                       // 218: farm.v1.Resources.CountedEntry
+	(ChangeStep_Change)(0),    // 4: farm.v1.ChangeStep.Change
+	(*Calls)(nil),             // 5: farm.v1.Calls
+	(*Replies)(nil),           // 6: farm.v1.Replies
+	(*Call)(nil),              // 7: farm.v1.Call
+	(*Reply)(nil),             // 8: farm.v1.Reply
+	(*Error)(nil),             // 9: farm.v1.Error
+	(*Work)(nil),              // 10: farm.v1.Work
+	(*NamedFile)(nil),         // 11: farm.v1.NamedFile
+	(*LeftFiles)(nil),         // 12: farm.v1.LeftFiles
+	(*Submit)(nil),            // 13: farm.v1.Submit
+	(*RetryTask)(nil),         // 14: farm.v1.RetryTask
+	(*DropTask)(nil),          // 15: farm.v1.DropTask
+	(*ChangeTasks)(nil),       // 16: farm.v1.ChangeTasks
+	(*Refusals)(nil),          // 17: farm.v1.Refusals
+	(*Refusal)(nil),           // 18: farm.v1.Refusal
+	(*Schedule)(nil),          // 19: farm.v1.Schedule
+	(*ScheduleList)(nil),      // 20: farm.v1.ScheduleList
+	(*PutSchedule)(nil),       // 21: farm.v1.PutSchedule
+	(*GetSchedule)(nil),       // 22: farm.v1.GetSchedule
+	(*ListSchedules)(nil),     // 23: farm.v1.ListSchedules
+	(*ChangeSchedule)(nil),    // 24: farm.v1.ChangeSchedule
+	(*Deployment)(nil),        // 25: farm.v1.Deployment
+	(*Signature)(nil),         // 26: farm.v1.Signature
+	(*ReadObject)(nil),        // 27: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 28: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 29: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 30: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 31: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 32: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 33: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 34: farm.v1.Unique
+	(*ListQueues)(nil),        // 35: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 36: farm.v1.SetQueue
+	(*Rate)(nil),              // 37: farm.v1.Rate
+	(*QueueList)(nil),         // 38: farm.v1.QueueList
+	(*Queue)(nil),             // 39: farm.v1.Queue
+	(*QueueKey)(nil),          // 40: farm.v1.QueueKey
+	(*Wait)(nil),              // 41: farm.v1.Wait
+	(*Cancel)(nil),            // 42: farm.v1.Cancel
+	(*Hear)(nil),              // 43: farm.v1.Hear
+	(*Detach)(nil),            // 44: farm.v1.Detach
+	(*GetTask)(nil),           // 45: farm.v1.GetTask
+	(*ListTasks)(nil),         // 46: farm.v1.ListTasks
+	(*GetKey)(nil),            // 47: farm.v1.GetKey
+	(*SetKey)(nil),            // 48: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 49: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 50: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 51: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 52: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 53: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 54: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 55: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 56: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 57: farm.v1.CheckCode
+	(*Findings)(nil),          // 58: farm.v1.Findings
+	(*Finding)(nil),           // 59: farm.v1.Finding
+	(*OpenJob)(nil),           // 60: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 61: farm.v1.JobSpec
+	(*Here)(nil),              // 62: farm.v1.Here
+	(*FileID)(nil),            // 63: farm.v1.FileID
+	(*SealJob)(nil),           // 64: farm.v1.SealJob
+	(*GetJob)(nil),            // 65: farm.v1.GetJob
+	(*LimitJob)(nil),          // 66: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 67: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 68: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 69: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 70: farm.v1.JobLimits
+	(*Receipt)(nil),           // 71: farm.v1.Receipt
+	(*ListJobs)(nil),          // 72: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 73: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 74: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 75: farm.v1.StopWorker
+	(*Task)(nil),              // 76: farm.v1.Task
+	(*AttemptLog)(nil),        // 77: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 78: farm.v1.TaskError
+	(*Outcome)(nil),           // 79: farm.v1.Outcome
+	(*SlowStep)(nil),          // 80: farm.v1.SlowStep
+	(*InputError)(nil),        // 81: farm.v1.InputError
+	(*FailureList)(nil),       // 82: farm.v1.FailureList
+	(*Failure)(nil),           // 83: farm.v1.Failure
+	(*TaskList)(nil),          // 84: farm.v1.TaskList
+	(*InputRange)(nil),        // 85: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 86: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 87: farm.v1.GetActivity
+	(*Activity)(nil),          // 88: farm.v1.Activity
+	(*CountCalls)(nil),        // 89: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 90: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 91: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 92: farm.v1.GetOverview
+	(*Overview)(nil),          // 93: farm.v1.Overview
+	(*QueueActivity)(nil),     // 94: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 95: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 96: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 97: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 98: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 99: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 100: farm.v1.GetWork
+	(*TaskWork)(nil),          // 101: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 102: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 103: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 104: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 105: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 106: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 107: farm.v1.Variable
+	(*NamespaceList)(nil),     // 108: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 109: farm.v1.Namespace
+	(*History)(nil),           // 110: farm.v1.History
+	(*Version)(nil),           // 111: farm.v1.Version
+	(*ListMessages)(nil),      // 112: farm.v1.ListMessages
+	(*MessageList)(nil),       // 113: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 114: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 115: farm.v1.Declaration
+	(*Job)(nil),               // 116: farm.v1.Job
+	(*JobWorker)(nil),         // 117: farm.v1.JobWorker
+	(*Straggler)(nil),         // 118: farm.v1.Straggler
+	(*JobWait)(nil),           // 119: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 120: farm.v1.RemoveJob
+	(*JobList)(nil),           // 121: farm.v1.JobList
+	(*Status)(nil),            // 122: farm.v1.Status
+	(*Retention)(nil),         // 123: farm.v1.Retention
+	(*QueueRetention)(nil),    // 124: farm.v1.QueueRetention
+	(*Problem)(nil),           // 125: farm.v1.Problem
+	(*LimitUsage)(nil),        // 126: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 127: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 128: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 129: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 130: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 131: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 132: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 133: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 134: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 135: farm.v1.TidyReply
+	(*Mark)(nil),              // 136: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 137: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 138: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 139: farm.v1.WatchRequest
+	(*Event)(nil),             // 140: farm.v1.Event
+	(*Output)(nil),            // 141: farm.v1.Output
+	(*Progress)(nil),          // 142: farm.v1.Progress
+	(*FromWorker)(nil),        // 143: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 144: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 145: farm.v1.CheckpointReply
+	(*Use)(nil),               // 146: farm.v1.Use
+	(*SlotShortage)(nil),      // 147: farm.v1.SlotShortage
+	(*Slots)(nil),             // 148: farm.v1.Slots
+	(*Hello)(nil),             // 149: farm.v1.Hello
+	(*Resources)(nil),         // 150: farm.v1.Resources
+	(*Usage)(nil),             // 151: farm.v1.Usage
+	(*LocateRequest)(nil),     // 152: farm.v1.LocateRequest
+	(*Location)(nil),          // 153: farm.v1.Location
+	(*Piece)(nil),             // 154: farm.v1.Piece
+	(*AttemptRef)(nil),        // 155: farm.v1.AttemptRef
+	(*Complete)(nil),          // 156: farm.v1.Complete
+	(*Condition)(nil),         // 157: farm.v1.Condition
+	(*Item)(nil),              // 158: farm.v1.Item
+	(*Manifest)(nil),          // 159: farm.v1.Manifest
+	(*Attachments)(nil),       // 160: farm.v1.Attachments
+	(*Executable)(nil),        // 161: farm.v1.Executable
+	(*OfferParts)(nil),        // 162: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 163: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 164: farm.v1.PutParts
+	(*PartsKept)(nil),         // 165: farm.v1.PartsKept
+	(*GetParts)(nil),          // 166: farm.v1.GetParts
+	(*PartsFound)(nil),        // 167: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 168: farm.v1.ToWorker
+	(*Instruction)(nil),       // 169: farm.v1.Instruction
+	(*Welcome)(nil),           // 170: farm.v1.Welcome
+	(*Assign)(nil),            // 171: farm.v1.Assign
+	(*StepPlace)(nil),         // 172: farm.v1.StepPlace
+	(*Dependency)(nil),        // 173: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 174: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 175: farm.v1.TimerChange
+	(*Misfit)(nil),            // 176: farm.v1.Misfit
+	(*Load)(nil),              // 177: farm.v1.Load
+	(*Shared)(nil),            // 178: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 179: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 180: farm.v1.Stamp
+	(*Access)(nil),            // 181: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 182: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 183: farm.v1.Commit
+	(*ReadVariables)(nil),     // 184: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 185: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 186: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 187: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 188: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 189: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 190: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 191: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 192: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 193: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 194: farm.v1.TrustReply
+	(*Security)(nil),          // 195: farm.v1.Security
+	(*Token)(nil),             // 196: farm.v1.Token
+	(*CreateToken)(nil),       // 197: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 198: farm.v1.ListTokens
+	(*TokenList)(nil),         // 199: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 200: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 201: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 202: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 203: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 204: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 205: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 206: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 207: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 208: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 209: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 210: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 211: farm.v1.BackupData
+	(*OpenStep)(nil),          // 212: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 213: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 214: farm.v1.GetStep
+	(*ListLoops)(nil),         // 215: farm.v1.ListLoops
+	(*Step)(nil),              // 216: farm.v1.Step
+	(*LoopList)(nil),          // 217: farm.v1.LoopList
+	nil,                       // 218: farm.v1.Work.ArgsEntry
+	nil,                       // 219: farm.v1.Work.FilesEntry
+	nil,                       // 220: farm.v1.Submit.ResourcesEntry
+	nil,                       // 221: farm.v1.JobSpec.FilesEntry
+	nil,                       // 222: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 223: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 224: farm.v1.Overview.TasksEntry
+	nil,                       // 225: farm.v1.TaskWork.FilesEntry
+	nil,                       // 226: farm.v1.Resources.CountedEntry
+	nil,                       // 227: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
-	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
-	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
-	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	40,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	41,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	44,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	45,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	85,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	91,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	96,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	99,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	101, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	86,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	88,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	43,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	42,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	105, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	111, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	46,  // 18: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	47,  // 19: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	48,  // 20: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	49,  // 21: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	50,  // 22: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	51,  // 23: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	52,  // 24: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	53,  // 25: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	54,  // 26: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	55,  // 27: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	182, // 28: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	181, // 29: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	56,  // 30: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	59,  // 31: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	63,  // 32: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	64,  // 33: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	66,  // 34: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	65,  // 35: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	119, // 36: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	70,  // 37: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	71,  // 38: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	67,  // 39: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	68,  // 40: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	72,  // 41: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	34,  // 42: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	35,  // 43: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	13,  // 44: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	14,  // 45: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	20,  // 46: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	21,  // 47: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	22,  // 48: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	23,  // 49: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	29,  // 50: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	30,  // 51: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	27,  // 52: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	26,  // 53: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
-	31,  // 54: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	32,  // 55: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	73,  // 56: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	74,  // 57: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 58: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	195, // 59: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	196, // 60: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	198, // 61: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	200, // 62: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	199, // 63: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	201, // 64: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	204, // 65: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	205, // 66: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	206, // 67: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	207, // 68: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	126, // 69: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 70: farm.v1.Reply.error:type_name -> farm.v1.Error
-	75,  // 71: farm.v1.Reply.task:type_name -> farm.v1.Task
-	83,  // 72: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	92,  // 73: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	97,  // 74: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	100, // 75: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	102, // 76: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	87,  // 77: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	89,  // 78: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	112, // 79: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	106, // 80: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	183, // 81: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	107, // 82: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	108, // 83: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	109, // 84: farm.v1.Reply.history:type_name -> farm.v1.History
-	57,  // 85: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	115, // 86: farm.v1.Reply.job:type_name -> farm.v1.Job
-	120, // 87: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	81,  // 88: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	70,  // 89: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	121, // 90: farm.v1.Reply.status:type_name -> farm.v1.Status
-	37,  // 91: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 92: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 93: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	24,  // 94: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	28,  // 95: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	136, // 96: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 97: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	193, // 98: farm.v1.Reply.security:type_name -> farm.v1.Security
-	197, // 99: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	202, // 100: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 101: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 102: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	210, // 103: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	47,  // 104: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	211, // 105: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	84,  // 106: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 107: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 108: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 109: farm.v1.Submit.work:type_name -> farm.v1.Work
-	33,  // 110: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	212, // 111: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	159, // 112: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 113: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 114: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 115: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 116: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 117: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	12,  // 118: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	24,  // 119: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	25,  // 120: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	24,  // 121: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	24,  // 122: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	29,  // 123: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	36,  // 124: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	36,  // 125: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	38,  // 126: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	36,  // 127: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	36,  // 128: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	39,  // 129: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	158, // 130: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	157, // 131: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	58,  // 132: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	60,  // 133: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	213, // 134: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	159, // 135: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	214, // 136: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	61,  // 137: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	62,  // 138: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	62,  // 139: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	77,  // 140: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	80,  // 141: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	80,  // 142: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	158, // 143: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	158, // 144: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	141, // 145: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	76,  // 146: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 147: farm.v1.Task.options:type_name -> farm.v1.Submit
-	158, // 148: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	215, // 149: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 150: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 151: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	79,  // 152: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	77,  // 153: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	150, // 154: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	77,  // 155: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	80,  // 156: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	80,  // 157: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	158, // 158: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 159: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	79,  // 160: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	77,  // 161: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	82,  // 162: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	77,  // 163: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	75,  // 164: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	84,  // 165: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	45,  // 166: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	75,  // 167: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	75,  // 168: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	75,  // 169: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	75,  // 170: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	90,  // 171: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	216, // 172: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	93,  // 173: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	94,  // 174: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	94,  // 175: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	94,  // 176: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	94,  // 177: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	94,  // 178: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	94,  // 179: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	94,  // 180: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	95,  // 181: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	94,  // 182: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	117, // 183: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	98,  // 184: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	150, // 185: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 186: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	217, // 187: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	159, // 188: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	103, // 189: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	104, // 190: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	158, // 191: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	108, // 192: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	113, // 193: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	114, // 194: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	157, // 195: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	110, // 196: farm.v1.History.versions:type_name -> farm.v1.Version
-	75,  // 197: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	60,  // 198: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	69,  // 199: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	118, // 200: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	117, // 201: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	116, // 202: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	115, // 203: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	127, // 204: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	136, // 205: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	38,  // 206: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	193, // 207: farm.v1.Status.security:type_name -> farm.v1.Security
-	124, // 208: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	122, // 209: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	123, // 210: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	135, // 211: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	185, // 212: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	125, // 213: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	128, // 214: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	149, // 215: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	149, // 216: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	137, // 217: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	140, // 218: farm.v1.Event.output:type_name -> farm.v1.Output
-	141, // 219: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	75,  // 220: farm.v1.Event.task:type_name -> farm.v1.Task
-	148, // 221: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	155, // 222: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	154, // 223: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	154, // 224: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	140, // 225: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	141, // 226: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	147, // 227: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	143, // 228: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	145, // 229: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	158, // 230: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 231: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	158, // 232: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	146, // 233: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	154, // 234: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	154, // 235: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	149, // 236: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	218, // 237: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 238: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	157, // 239: farm.v1.Complete.put:type_name -> farm.v1.Item
-	78,  // 240: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 241: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	173, // 242: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	174, // 243: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	179, // 244: farm.v1.Complete.access:type_name -> farm.v1.Access
-	156, // 245: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	158, // 246: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	150, // 247: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	158, // 248: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	158, // 249: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	160, // 250: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	158, // 251: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	158, // 252: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	158, // 253: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	158, // 254: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	158, // 255: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 256: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 257: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 258: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	168, // 259: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	169, // 260: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	170, // 261: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	154, // 262: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	154, // 263: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	154, // 264: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	154, // 265: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	144, // 266: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	169, // 267: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	60,  // 268: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	175, // 269: farm.v1.Assign.load:type_name -> farm.v1.Load
-	176, // 270: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	158, // 271: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	171, // 272: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	172, // 273: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	149, // 274: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	159, // 275: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	158, // 276: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	157, // 277: farm.v1.Load.items:type_name -> farm.v1.Item
-	177, // 278: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	154, // 279: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	178, // 280: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	157, // 281: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	178, // 282: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	180, // 283: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	47,  // 284: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	157, // 285: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	179, // 286: farm.v1.Commit.access:type_name -> farm.v1.Access
-	46,  // 287: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	178, // 288: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	178, // 289: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	184, // 290: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	106, // 291: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 292: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	185, // 293: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	185, // 294: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 295: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	194, // 296: farm.v1.Security.token:type_name -> farm.v1.Token
-	194, // 297: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	194, // 298: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	203, // 299: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 300: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 301: farm.v1.Farm.One:input_type -> farm.v1.Call
-	138, // 302: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	208, // 303: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	142, // 304: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	151, // 305: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	153, // 306: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	161, // 307: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	163, // 308: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	165, // 309: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	129, // 310: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	165, // 311: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	131, // 312: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	133, // 313: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	186, // 314: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	187, // 315: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	189, // 316: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	188, // 317: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	191, // 318: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 319: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 320: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	139, // 321: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	209, // 322: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	167, // 323: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	152, // 324: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	153, // 325: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	162, // 326: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	164, // 327: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	166, // 328: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	130, // 329: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	166, // 330: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	132, // 331: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	134, // 332: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	127, // 333: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	190, // 334: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	190, // 335: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	190, // 336: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	192, // 337: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	319, // [319:338] is the sub-list for method output_type
-	300, // [300:319] is the sub-list for method input_type
-	300, // [300:300] is the sub-list for extension type_name
-	300, // [300:300] is the sub-list for extension extendee
-	0,   // [0:300] is the sub-list for field type_name
+	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
+	8,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
+	13,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
+	41,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	42,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	45,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	46,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	86,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	92,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	97,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	100, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	102, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	87,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	89,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	44,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	212, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	213, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	214, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	215, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	50,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	51,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	52,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	53,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	184, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	183, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	65,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	67,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	66,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	120, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	71,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	72,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	68,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	69,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	73,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	35,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	36,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	15,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	21,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	22,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	23,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	24,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	30,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	31,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	28,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	27,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	32,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	33,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	197, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	198, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	200, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	202, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	201, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	203, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	206, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	207, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	208, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	209, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	127, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	9,   // 74: farm.v1.Reply.error:type_name -> farm.v1.Error
+	76,  // 75: farm.v1.Reply.task:type_name -> farm.v1.Task
+	84,  // 76: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	93,  // 77: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	98,  // 78: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	101, // 79: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	103, // 80: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	88,  // 81: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	90,  // 82: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	113, // 83: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	216, // 84: farm.v1.Reply.step:type_name -> farm.v1.Step
+	217, // 85: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	107, // 86: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	185, // 87: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	108, // 88: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	109, // 89: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	110, // 90: farm.v1.Reply.history:type_name -> farm.v1.History
+	58,  // 91: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	116, // 92: farm.v1.Reply.job:type_name -> farm.v1.Job
+	121, // 93: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	82,  // 94: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	71,  // 95: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	122, // 96: farm.v1.Reply.status:type_name -> farm.v1.Status
+	38,  // 97: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	19,  // 98: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	20,  // 99: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	25,  // 100: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	29,  // 101: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	137, // 102: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	17,  // 103: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	195, // 104: farm.v1.Reply.security:type_name -> farm.v1.Security
+	199, // 105: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	204, // 106: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 107: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 108: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	218, // 109: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	48,  // 110: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	219, // 111: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	85,  // 112: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	11,  // 113: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 114: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	10,  // 115: farm.v1.Submit.work:type_name -> farm.v1.Work
+	34,  // 116: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	220, // 117: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	160, // 118: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	18,  // 119: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	9,   // 120: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	13,  // 121: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	19,  // 122: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	19,  // 123: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	13,  // 124: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	25,  // 125: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	26,  // 126: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	25,  // 127: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	25,  // 128: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	30,  // 129: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	37,  // 130: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	37,  // 131: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	39,  // 132: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	37,  // 133: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	37,  // 134: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	40,  // 135: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	159, // 136: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	158, // 137: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	59,  // 138: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	61,  // 139: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	221, // 140: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	160, // 141: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	222, // 142: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	62,  // 143: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	63,  // 144: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	63,  // 145: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	78,  // 146: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	81,  // 147: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	81,  // 148: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	159, // 149: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	159, // 150: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	142, // 151: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	77,  // 152: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 153: farm.v1.Task.options:type_name -> farm.v1.Submit
+	159, // 154: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	223, // 155: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 156: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 157: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	80,  // 158: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	78,  // 159: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	151, // 160: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	78,  // 161: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	81,  // 162: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	81,  // 163: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	159, // 164: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 165: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	80,  // 166: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	78,  // 167: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	83,  // 168: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	78,  // 169: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	76,  // 170: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	85,  // 171: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	46,  // 172: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	76,  // 173: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	76,  // 174: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	76,  // 175: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	76,  // 176: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	91,  // 177: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	224, // 178: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	94,  // 179: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	95,  // 180: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	95,  // 181: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	95,  // 182: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	95,  // 183: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	95,  // 184: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	95,  // 185: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	95,  // 186: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	96,  // 187: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	95,  // 188: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	118, // 189: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	99,  // 190: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	151, // 191: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 192: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	225, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	160, // 194: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	104, // 195: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	105, // 196: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	159, // 197: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	109, // 198: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	114, // 199: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	115, // 200: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	158, // 201: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
+	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	61,  // 204: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 205: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 206: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 207: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 208: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 209: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	128, // 210: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	137, // 211: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 212: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	195, // 213: farm.v1.Status.security:type_name -> farm.v1.Security
+	125, // 214: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 215: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 216: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	136, // 217: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	187, // 218: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 219: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	129, // 220: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	150, // 221: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	150, // 222: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	138, // 223: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	141, // 224: farm.v1.Event.output:type_name -> farm.v1.Output
+	142, // 225: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 226: farm.v1.Event.task:type_name -> farm.v1.Task
+	149, // 227: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	156, // 228: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	155, // 229: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	155, // 230: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	141, // 231: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	142, // 232: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	148, // 233: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	144, // 234: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	146, // 235: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	159, // 236: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 237: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	159, // 238: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	147, // 239: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	155, // 240: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	155, // 241: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	150, // 242: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	226, // 243: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 244: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	158, // 245: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 246: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 247: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	175, // 248: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	176, // 249: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	181, // 250: farm.v1.Complete.access:type_name -> farm.v1.Access
+	157, // 251: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	159, // 252: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	151, // 253: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	159, // 254: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	159, // 255: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	161, // 256: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	159, // 257: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	159, // 258: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	159, // 259: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	159, // 260: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	159, // 261: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 262: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 263: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 264: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	169, // 265: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	170, // 266: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	171, // 267: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	155, // 268: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	155, // 269: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	155, // 270: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	155, // 271: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	145, // 272: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	170, // 273: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	61,  // 274: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	177, // 275: farm.v1.Assign.load:type_name -> farm.v1.Load
+	178, // 276: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	159, // 277: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	173, // 278: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	174, // 279: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	150, // 280: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	160, // 281: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	172, // 282: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	159, // 283: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	158, // 284: farm.v1.Load.items:type_name -> farm.v1.Item
+	179, // 285: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	155, // 286: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	180, // 287: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	158, // 288: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	180, // 289: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	182, // 290: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 291: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	158, // 292: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	181, // 293: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 294: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	180, // 295: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	180, // 296: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	186, // 297: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 298: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 299: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	187, // 300: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	187, // 301: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 302: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	196, // 303: farm.v1.Security.token:type_name -> farm.v1.Token
+	196, // 304: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	196, // 305: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	205, // 306: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 307: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 308: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	227, // 309: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 310: farm.v1.Step.failed:type_name -> farm.v1.Task
+	216, // 311: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 312: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 313: farm.v1.Farm.One:input_type -> farm.v1.Call
+	139, // 314: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	210, // 315: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	143, // 316: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	152, // 317: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	154, // 318: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	162, // 319: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	164, // 320: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	166, // 321: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	130, // 322: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	166, // 323: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	132, // 324: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	134, // 325: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	188, // 326: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	189, // 327: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	191, // 328: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	190, // 329: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	193, // 330: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 331: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 332: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	140, // 333: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	211, // 334: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	168, // 335: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	153, // 336: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	154, // 337: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	163, // 338: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	165, // 339: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	167, // 340: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	131, // 341: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	167, // 342: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	133, // 343: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	135, // 344: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	128, // 345: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	192, // 346: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	192, // 347: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	192, // 348: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	194, // 349: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	331, // [331:350] is the sub-list for method output_type
+	312, // [312:331] is the sub-list for method input_type
+	312, // [312:312] is the sub-list for extension type_name
+	312, // [312:312] is the sub-list for extension extendee
+	0,   // [0:312] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -21096,6 +21959,10 @@ func file_farm_proto_init() {
 		(*Call_Hear)(nil),
 		(*Call_ListMapTasks)(nil),
 		(*Call_ListMessages)(nil),
+		(*Call_OpenStep)(nil),
+		(*Call_ChangeStep)(nil),
+		(*Call_GetStep)(nil),
+		(*Call_ListLoops)(nil),
 		(*Call_Get)(nil),
 		(*Call_Set)(nil),
 		(*Call_Delete)(nil),
@@ -21159,6 +22026,8 @@ func file_farm_proto_init() {
 		(*Reply_Activity)(nil),
 		(*Reply_CallCounts)(nil),
 		(*Reply_Messages)(nil),
+		(*Reply_Step)(nil),
+		(*Reply_Loops)(nil),
 		(*Reply_Variable)(nil),
 		(*Reply_Variables)(nil),
 		(*Reply_Namespaces)(nil),
@@ -21205,14 +22074,14 @@ func file_farm_proto_init() {
 		(*Instruction_Pace)(nil),
 		(*Instruction_EndRead)(nil),
 	}
-	file_farm_proto_msgTypes[182].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[183].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   215,
+			NumEnums:      5,
+			NumMessages:   223,
 			NumExtensions: 0,
 			NumServices:   7,
 		},
