@@ -111,6 +111,12 @@ func setEmptyInterface(pregs rtype.Pointer, at int32, v any) {
 func (f *funcCompiler) compileReturn(x *ssa.Return) {
 	if f.runsDefersAtReturn {
 		f.emit(instr{op: opRunDefers})
+		// The operands of x were loaded before the deferred calls, which may change named results.
+		// The block for recovered panics loads all results again.
+		if reload := f.fn.Recover; reload != nil && reload != x.Block() {
+			f.jumpTo(instr{op: opJump}, reload)
+			return
+		}
 	}
 	var list []regMove
 	at := regs{}
