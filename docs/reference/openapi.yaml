@@ -213,6 +213,23 @@ paths:
       responses:
         "201": {$ref: "#/components/responses/Submitted"}
         default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: readObject
+      summary: Read a deployed object
+      description: >-
+        Runs a method that has the line //farm:read in its comment, without a task. A missing object has the status 404, and a method without
+        that line 405. If the method returns an error, the status is 422, and the error has the kind error and that text as its message.
+        Any other failure of the method has the status 500 and the kind failed.
+      parameters:
+        - $ref: "#/components/parameters/namespace"
+        - {name: method, in: path, required: true, description: A name such as Account.Balance., schema: {type: string}}
+        - {name: input, in: query, description: "JSON of the argument, or an array for several parameters.", schema: {type: string}}
+        - {name: wait, in: query, description: "Timeout of the read, of at most 10m. After this time the status is 504.", schema: {type: string, default: 30s}}
+      responses:
+        "200":
+          description: The result of the method.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Read"}}}
+        default: {$ref: "#/components/responses/Error"}
   /namespaces/{namespace}/variables/{key}:
     parameters:
       - $ref: "#/components/parameters/namespace"
@@ -298,7 +315,7 @@ components:
       type: object
       required: [kind, message]
       properties:
-        kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal"}
+        kind: {type: string, description: "invalid, unauthenticated, denied, not-found, conflict, limit, unavailable, timeout, unsupported or internal; for a read also error or failed"}
         message: {type: string, description: "text for people"}
         code: {type: string, description: "for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context or fold-types"}
     Failure:
@@ -480,6 +497,16 @@ components:
         done: {type: integer, format: int64, description: "finished amount"}
         total: {type: integer, format: int64, description: "total amount, if known"}
         message: {type: string, description: "description of the current step"}
+    Read:
+      type: object
+      required: [namespace, method, deployment_version]
+      properties:
+        namespace: {type: string, description: "name of the object"}
+        method: {type: string, description: "name such as Account.Total"}
+        deployment_version: {type: integer, format: int64, description: "version of the deployment that has run"}
+        value: {nullable: true, description: "result of the method, if it has one"}
+        stdout: {type: string, description: "beginning of its standard output"}
+        stderr: {type: string, description: "beginning of its standard error"}
     Result:
       type: object
       required: [position, task, state]
