@@ -197,14 +197,14 @@ func (x *stepRecord) isOver(now int64) bool {
 	case x.undone: // each restore would load it again
 		return x.sealed || !x.hasChangedMember()
 	case x.isLoop():
-		return x.hasSucceeded() || x.isStopped() && x.active+Retention <= now
+		return x.hasSucceeded() || (x.isStopped() && x.active+Retention <= now)
 	}
 	return x.sealed || x.expected == 0
 }
 
 // nextTimeout returns the log time at which an open step changes without an event, or 0.
 func (x *stepRecord) nextTimeout(now int64) int64 {
-	awaitsClient := x.undone || x.expected > 0 && x.cells == 0
+	awaitsClient := x.undone || (x.expected > 0 && x.cells == 0)
 	switch {
 	case awaitsClient && !x.sealed:
 		return x.active + clientPatience

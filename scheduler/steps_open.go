@@ -52,7 +52,7 @@ func (s *State) openStep(c *OpenStep) Result {
 	}
 	x := s.steps.find(c.ID)
 	switch {
-	case x == nil || !c.Resume && s.hasLeftNothing(x):
+	case x == nil || (!c.Resume && s.hasLeftNothing(x)):
 		return s.beginStep(c, x)
 	case x.undone:
 		return refuse(Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
@@ -79,7 +79,7 @@ func (c *OpenStep) check(level uint64) Result {
 		return refuse(Invalid, "the loop has %d rounds, the limit is %d", c.Rounds, maxRounds)
 	case c.Rounds > 0 && !c.Task.suitsLoop():
 		return refuse(Invalid, "a loop needs a cell or method without a job, unique key, start time, deadline or dependency")
-	case c.Task != nil && (c.Task.Kind != Run || c.Rounds == 0 && !c.Resume):
+	case c.Task != nil && (c.Task.Kind != Run || (c.Rounds == 0 && !c.Resume)):
 		return refuse(Invalid, "only a loop or a resumed step has a task")
 	}
 	seen := make(map[string]bool, len(c.Group))
@@ -218,7 +218,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 	for i := range c.Group {
 		if x.members[i]&cellSucceeded == 0 {
 			t := s.Task(x.cellID(0, i))
-			x.expect(i, t == nil || c.Resume && (t.State == Failed || t.State == Cancelled))
+			x.expect(i, t == nil || (c.Resume && (t.State == Failed || t.State == Cancelled)))
 		}
 	}
 	if c.Task != nil {
@@ -299,7 +299,7 @@ func (s *State) coversStep(t *Token, id string) Result {
 	}
 	_, owner := s.access.validToken(s.access.tokens.ownerOf(x.by), s.Clock)
 	isOrphan := x.by != "" && owner.Code != OK
-	if !t.seesStep(x) || !t.SeesJob(x.by) && !isOrphan {
+	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan) {
 		return t.outside("step", id)
 	}
 	return Result{Code: OK}

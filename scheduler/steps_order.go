@@ -111,7 +111,7 @@ func (s *State) cellAdmits(x *stepRecord, position int) bool {
 		return x.sealed || x.members[position]&cellExpected == 0
 	}
 	n := s.namespaces.get(cell.Home()) // nil for a transaction, which can leave its lines
-	return cell.Blocked() || n != nil && n.has(cell)
+	return cell.Blocked() || (n != nil && n.has(cell))
 }
 
 // admitBehindCells admits a portion of the messages of a plain step.

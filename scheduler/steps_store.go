@@ -219,13 +219,13 @@ func (l *stepStore) expire(now int64) {
 	for class := range byte(stepClasses) {
 		total := &l.closed[class]
 		isCrowded := total.bytes > maxClosedStepBytes
-		if total.bytes == 0 || total.next > now && !isCrowded {
+		if total.bytes == 0 || (total.next > now && !isCrowded) {
 			continue
 		}
 		var keys []string
 		l.rec.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
 			_, total.next, _ = splitStepExpiry(key)
-			if len(keys) == maxExpiredSteps || total.next > now && !isCrowded {
+			if len(keys) == maxExpiredSteps || (total.next > now && !isCrowded) {
 				return false
 			}
 			keys = append(keys, key)

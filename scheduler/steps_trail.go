@@ -134,7 +134,7 @@ func (d *namespaceStore) removeTrail(n *NamespaceRecord) {
 // followChange updates the trail before a task changes a namespace.
 func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	d, x := &s.namespaces, s.steps.of(t)
-	if x == nil && !n.hasTrail || t.undoneStep(s.Level) != "" {
+	if (x == nil && !n.hasTrail) || t.undoneStep(s.Level) != "" {
 		return
 	}
 	if t.Kind != Run {
