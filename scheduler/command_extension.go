@@ -20,11 +20,16 @@ const (
 	extNewest     = extVote
 )
 
-// extensible is a command that can have an extension.
-type extensible interface {
-	Command
-	// setExtension reads the value of a field. It returns false if the command cannot have it.
-	setExtension(tag uint64, value *wire.Reader) bool
+// setExtension reads the value of a field, and returns false if the command cannot have it.
+// A call through an interface would allocate a reader for each field.
+func setExtension(c Command, tag uint64, value *wire.Reader) bool {
+	switch c := c.(type) {
+	case *Submit:
+		return c.setExtension(tag, value)
+	case *Complete:
+		return c.setExtension(tag, value)
+	}
+	return false
 }
 
 // extensionWriter appends an extension to out, or nothing if it gets no field.
@@ -79,8 +84,7 @@ func readExtension(r *wire.Reader, c Command) error {
 		if tag > extNewest {
 			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
 		}
-		target, ok := c.(extensible)
-		if !ok || tag <= last || !target.setExtension(tag, value) {
+		if tag <= last || !setExtension(c, tag, value) {
 			return wire.ErrCorrupt
 		}
 		if err := value.Done(); err != nil {
