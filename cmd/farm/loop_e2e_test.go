@@ -63,7 +63,7 @@ func turn() int {
 	}
 	f.want(0, "a0: 234\na1: 123\n", "", "get", "a*", "n")
 	f.want(0, `"state":"succeeded"`, "", "task", "wait", "--json", "a")
-	f.want(1, "", "--force", "task", "remove", "a")
+	f.want(4, "", "--force", "task", "remove", "a")
 }
 
 func (f loopFarm) stopsAndContinues() {
