@@ -10,5 +10,5 @@ func TestFiguresOfLoops(t *testing.T) {
 	o := newObserved(t)
 	loop := &scheduler.OpenStep{ID: "heat", Group: []string{"a"}, Rounds: 3, Task: &scheduler.Submit{Kind: scheduler.Run}}
 	o.apply(0, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}, loop)
-	o.expect(`farm_loops{state="running"} 1`, `farm_loops{state="failed"} 0`)
+	o.expect(`loops{state="running"} 1`, `loops{state="failed"} 0`)
 }
