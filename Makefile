@@ -273,7 +273,7 @@ bench-engines: ## compare the speed of the engines with compiled Go and CPython:
 bench-all: build ## measure all figures of docs/performance.md, in about 40 minutes; needs root, and the tools of bench-peers
 	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,objects,tasks,map,commands,small,files $(PEERS)"
+	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,objects,reads,tasks,map,commands,small,files $(PEERS)"
 	$(GO) test ./bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
 	$(GO) test ./bench -run XXX -count 3 -bench Submit -benchtime 9x
 	$(GO) test ./bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v
@@ -292,11 +292,12 @@ mutation: ## break farm on purpose and check that chaos notices: NAME=fence, NAM
 	$(GO) run ./chaos/mutations $(NAME)
 
 .PHONY: sim
-sim: ## simulate farms in one process, first with tasks and then with objects, each for SECONDS=60 SEED=1
+sim: ## simulate farms in one process, with tasks, objects and steps, each for SECONDS=60 SEED=1
 	@mkdir -p bin
 	$(GO) build -o bin/simulate ./chaos/sim/simulate
 	bin/simulate -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 	bin/simulate -objects -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
+	bin/simulate -steps -seconds $(SECONDS) -seed $(SEED) -keep bin/sim-failed.txt
 
 .PHONY: sim-mutations
 sim-mutations: ## break farm on purpose, one fault after the other: the simulation must find each

@@ -136,8 +136,9 @@ type Submit struct {
 	// Step is the ID of the plain step whose cell the task is. It needs feature level 9, unless it is empty.
 	Step string
 
-	tie       *tie // not encoded, see tiedSubmits
-	scheduled bool // not encoded: a schedule submits the task
+	tie       *tie   // not encoded, see tiedSubmits
+	scheduled bool   // not encoded: a schedule submits the task
+	attempts  uint32 // not encoded: those of the failed cell that the task replaces
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has
@@ -208,6 +209,8 @@ type Complete struct {
 	Access *Access
 	// Parts divide the task if the attempt does not succeed, see job_divide.go.
 	Parts []Part
+	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9, see job_yield.go.
+	Yield *Yield
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.

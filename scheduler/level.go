@@ -318,6 +318,8 @@ const (
 	// recordedSources is the level from which a task records its source, whether a client waits for it, and the kind of
 	// its failure. See task_source.go.
 	recordedSources = 9
+	// yieldingBatches is the level from which a batch can leave its unstarted inputs to new tasks. See job_yield.go.
+	yieldingBatches = 9
 	// keptStarts is the level from which a retry keeps the start time of an object's timer. See task_retry.go.
 	keptStarts = 9
 	// wantedFailures is the level from which a failed named timer or reply stays while its object wants it. See task_ties.go.
@@ -328,6 +330,11 @@ const (
 	sparedTimers = 9
 	// recordedSteps is the level from which steps have records, and the farm can repeat them. See steps.go.
 	recordedSteps = 9
+	// ownStocks is the level from which each deployment has its own backlog, stocks have their own
+	// limit, and free memory ends a wait for it. See memory_backlog.go and memory_wait.go.
+	ownStocks = 9
+	// weighedChanges is the level from which portions count the bytes of namespaces. See portion_bytes.go.
+	weighedChanges = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -365,6 +372,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if before < servedCallers && s.Level >= servedCallers {
 		s.beginSides()
+	}
+	if before < ownStocks && s.Level >= ownStocks {
+		s.memory.backlogs.splitByDeployment(s.live.where((*TaskRecord).callsMethod))
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

@@ -258,8 +258,10 @@ func (s *State) loadLive(live []*TaskRecord) error {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
+	s.memory.backlogs.byDeployment = s.Level >= ownStocks
 	for _, t := range live {
 		s.memory.count(t)
+		s.memory.waits.add(t)
 	}
 	return nil
 }
@@ -278,7 +280,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
-		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}},
+		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, cellsIn: map[string]int{}},
 		otherTimers:  otherTimers{},
 		messages:     messageList{},
 		dependencies: newDependencies(),
@@ -296,7 +298,7 @@ func emptyState(rec Records) *State {
 	}
 	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
-	s.memory.backlogs.byKey = map[backlogKey]*backlog{}
+	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.Level = FirstLevel
@@ -321,8 +323,8 @@ func (s *State) loadTotals() (err error) {
 }
 
 func (s *State) loadTask(t *TaskRecord) error {
-	if x := s.steps.of(t); x != nil {
-		x.count(t, 1)
+	if s.steps.of(t) != nil {
+		s.steps.count(t, 1)
 	} else if t.link() != nil {
 		return fmt.Errorf("belongs to unknown step %q", t.link().id)
 	}

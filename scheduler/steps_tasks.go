@@ -16,6 +16,8 @@ type stepLink struct {
 	wave    uint64 // 0 for a cell, and one more than its sender's for a message
 	sender  uint64 // position of the last member on its way; the own position of a cell
 	sent    uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
+	rank    uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
+	parent  uint64 // the rank of the task that has sent it
 	phase   linkPhase
 	inLoop  bool
 	watched bool // it has ended as a message for which a client has waited
@@ -35,12 +37,13 @@ const (
 func (k *stepLink) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, k.id), k.serial)
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.wave), k.sender), k.sent)
+	b = wire.AppendUint(wire.AppendUint(b, k.rank), k.parent)
 	return wire.AppendBool(wire.AppendBool(append(b, byte(k.phase)), k.inLoop), k.watched)
 }
 
 func readStepLink(r *wire.Reader) *stepLink {
 	return &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
-		phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
+		rank: r.Uint(), parent: r.Uint(), phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
 }
 
 // link returns nil unless the task, which can be nil, belongs to a step.
@@ -145,7 +148,9 @@ func (x *stepRecord) linkFrom(parent *TaskRecord, sent uint64) *stepLink {
 	if position, isMember := x.positions[parent.Namespace]; isMember {
 		sender = uint64(position)
 	}
-	return x.newLink(parent.link().wave+1, sender, sent)
+	k := x.newLink(parent.link().wave+1, sender, sent)
+	k.parent = parent.link().rank
+	return k
 }
 
 // linkReply makes a waiting reply a message of its request's open step. reply can be nil.
@@ -156,7 +161,7 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 	}
 	s.Order++
 	reply.Options.step = x.linkFrom(request, s.Order)
-	x.count(reply, 1)
+	s.steps.count(reply, 1)
 	if x.isLoop() {
 		s.changeDemand(reply, func() { x.lendOptions(reply) })
 	}
@@ -174,8 +179,8 @@ func (s *State) changeDemand(t *TaskRecord, change func()) {
 }
 
 // count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
-func (x *stepRecord) count(t *TaskRecord, by int) {
-	k := t.link()
+func (l *stepStore) count(t *TaskRecord, by int) {
+	x, k := l.of(t), t.link()
 	x.live += by
 	if k.wave == 0 {
 		x.cells += by
@@ -183,9 +188,16 @@ func (x *stepRecord) count(t *TaskRecord, by int) {
 	if k.phase == admitted {
 		x.admitted += by
 	}
-	x.inWave[k.wave] += by
-	if x.inWave[k.wave] == 0 {
-		delete(x.inWave, k.wave)
+	if k.wave == 0 && !k.inLoop {
+		addToCount(l.cellsIn, t.Namespace, by)
+	}
+	addToCount(x.inWave, k.wave, by)
+}
+
+func addToCount[K comparable](counts map[K]int, key K, by int) {
+	counts[key] += by
+	if counts[key] == 0 {
+		delete(counts, key)
 	}
 }
 
@@ -220,7 +232,7 @@ func (s *State) enterStep(t *TaskRecord) {
 	if x == nil {
 		return
 	}
-	x.count(t, 1)
+	s.steps.count(t, 1)
 	if t.isCell() {
 		x.expect(int(t.link().sender), false)
 	}
@@ -245,7 +257,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 	if x == nil {
 		return
 	}
-	x.count(t, -1)
+	s.steps.count(t, -1)
 	k.phase, k.watched = arriving, x.watched && !t.isCell()
 	s.stepEvent(t)
 	position, isMember := x.positions[t.Namespace]

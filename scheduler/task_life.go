@@ -116,7 +116,7 @@ func (s TaskState) Final() bool { return s >= Succeeded }
 // it, or nil for a client's submission.
 func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
 	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, By: by}
+		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.attempts}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
 		t.Options.tie = c.tie
@@ -251,6 +251,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.setStarted(s.Clock)
 	t.dropResumable()
 	t.Usage = AttemptUsage{}
+	s.memory.waits.remove(t)
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
@@ -318,6 +319,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.otherTimers.remove(t)
 	s.endCall(t)
 	t.dropSetbacks()
+	s.memory.waits.remove(t)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.unpinBody(t.Body)

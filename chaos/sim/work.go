@@ -87,6 +87,9 @@ func children(op, name, job string) (list []child) {
 	if op == opTick {
 		return nextTick(name)
 	}
+	if op == opReceipt {
+		return []child{mailOf(name + "/1"), mailOf(name + "/2")}
+	}
 	if op == opOverdraw {
 		return []child{{id: "not/derived"}}
 	}
@@ -198,6 +201,8 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 			p.Require = []scheduler.Item{{Key: e.Arg}}
 		}
 		c.Kind, c.Body = scheduler.Patch, p.Encode()
+	case opBatch:
+		e.makeBatch(c)
 	case opDrop:
 		c.Kind = scheduler.Drop
 	case opDropAll:

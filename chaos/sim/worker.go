@@ -398,6 +398,8 @@ func (k *worker) report(x *execution) attempts.Report {
 	switch {
 	case k.stopping[x.Attempt]:
 		r.Ending, r.Done = api.Ending_STOPPED, 0
+	case op == opBatch:
+		x.reportBatch(r)
 	case op == opPermanent:
 		r.Ending, r.Cause, r.Done = api.Ending_PERMANENT, "for good", 0
 	case op == opSnooze && again:
@@ -406,6 +408,8 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Ending, r.Done = api.Ending_FAILURE, 0
 	case x.work.shares():
 		x.reportShared(&report)
+	case x.work.isOfStep():
+		k.runInStep(x, &report)
 	case in.Kind != "":
 		k.runMethod(x, &report)
 	case x.Namespace != nil:

@@ -52,9 +52,12 @@ type regs struct{ ptr, num int32 }
 func (l regs) plus(m regs) regs { return regs{l.ptr + m.ptr, l.num + m.num} }
 
 // maxValueRegisters is the greatest number of registers that one value can occupy. Larger values
-// and arrays are boxed: a pointer register holds the address of a copy in memory that nobody
-// changes.
+// are boxed: a pointer register holds the address of a copy in memory that nobody changes.
 const maxValueRegisters = 8
+
+// maxRegisterArray is the greatest length of an array that is not boxed. Its elements must be
+// numbers with 64 bits.
+const maxRegisterArray = 4
 
 // shape describes how registers hold the values of a type.
 type shape struct {
@@ -73,6 +76,17 @@ func (s *shape) appendField(x *shape, off int32) regs {
 	}
 	s.size = s.size.plus(x.size)
 	return at
+}
+
+// isWords reports whether a value consists of numbers with 64 bits, without padding between them.
+// Its registers then look like its memory. An inner struct that ends with an empty field has padding.
+func (s *shape) isWords() bool {
+	for _, x := range s.scalars {
+		if x.kind != scalar64 || x.offset != x.regs.num*8 {
+			return false
+		}
+	}
+	return len(s.scalars) > 0
 }
 
 func scalarShape(k scalarKind) *shape {
