@@ -107,15 +107,21 @@ func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (kille
 	return killedIn, nil
 }
 
-// awaitRound waits until the first context has reached a round, and returns its present round. Each round
-// has its own time limit.
+// awaitRound waits until the first context has reached a round, and returns its present round. Each change
+// of that context renews the time limit, because a large all-reduce takes minutes on a busy machine.
 func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err error) {
 	first := l.farm().Namespace(l.group.Names()[0])
+	var version uint64
+	hasChanged := func() bool {
+		info, err := first.Show(ctx)
+		if err != nil || info.Version == version || first.Get(ctx, "Done", &reached) != nil {
+			return false
+		}
+		version = info.Version
+		return true
+	}
 	for reached < goal && err == nil {
-		before := reached
-		err = l.x.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, before), func() bool {
-			return first.Get(ctx, "Done", &reached) == nil && reached > before
-		})
+		err = l.x.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, reached), hasChanged)
 	}
 	return reached, err
 }
