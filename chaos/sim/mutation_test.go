@@ -27,8 +27,11 @@ type mutation struct {
 
 type edit mutate.Edit
 
-// objectSeeds precedes the seed in mutation.begin if the histories have objects.
-const objectSeeds = "objects "
+// These words precede the seed in mutation.begin, and choose the kind of the histories.
+const (
+	objectSeeds = "objects "
+	stepSeeds   = "steps "
+)
 
 // mutations contains all faults. The tests run only those marked quick, unless -mutations is
 // set.
@@ -704,6 +707,24 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"objects: a restart forgets the running tasks that callers have pulled", false, []edit{{"scheduler/state.go",
 		`s.updatePulled(s.namespaces.get(t.Namespace))`,
 		``}}, []string{"replicas"}, "pulled-task-restarts.txt"},
+	{"steps: a message does not wait for a missing cell", false, []edit{{"scheduler/steps_order.go",
+		`return x.sealed || x.members[position]&cellExpected == 0`,
+		`return true`}}, []string{"halo"}, stepSeeds + "1"},
+	{"steps: a round does not wait for messages", false, []edit{{"scheduler/steps_loop.go",
+		`x.live == 0 &&`,
+		`x.cells == 0 &&`}}, []string{"round"}, stepSeeds + "1"},
+	{"steps: later messages pass a failed one", false, []edit{{"scheduler/steps_tasks.go",
+		`x.stalled = append(x.stalled, t.Namespace)`,
+		``}}, []string{"unbroken"}, stepSeeds + "1"},
+	{"steps: an undo leaves the failed tasks", false, []edit{{"scheduler/steps_end.go",
+		`s.failedInStep(x, 0, failuresPerScan)`,
+		`[]*TaskRecord{}`}}, []string{"undo"}, stepSeeds + "1"},
+	{"steps: a loop keeps the cells of all rounds", false, []edit{{"scheduler/steps_loop.go",
+		`s.forgetFinished(earlier)`,
+		``}}, []string{"growth"}, stepSeeds + "1"},
+	{"steps: a loop sleeps on when memory is free", false, []edit{{"scheduler/steps.go",
+		`return now + second`,
+		`return 0`}}, []string{"live"}, stepSeeds + "1"},
 	{"memory: forks and removals come without portions", false, []edit{{"scheduler/portion.go",
 		` || !s.mayDo(t.Kind.chore())`,
 		``}}, []string{"portion"}, "1"},
@@ -790,10 +811,10 @@ func (m *mutation) simulate(t *testing.T, flags []string) string {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	// The number of histories ends the search, so that a busy machine gives the same verdict.
-	first, hasObjects := strings.CutPrefix(m.begin, objectSeeds)
-	args := []string{"-seed", first, "-histories", "1000", "-seconds", "3600", "-shrink", "0"}
-	if hasObjects {
-		args = append(args, "-objects")
+	words := strings.Split(m.begin, " ")
+	args := []string{"-seed", words[len(words)-1], "-histories", "1000", "-seconds", "3600", "-shrink", "0"}
+	if len(words) > 1 {
+		args = append(args, "-"+words[0])
 	}
 	if strings.HasSuffix(m.begin, ".txt") {
 		args = []string{filepath.Join("testdata", m.begin)}
