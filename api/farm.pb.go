@@ -339,7 +339,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206, 0}
+	return file_farm_proto_rawDescGZIP(), []int{208, 0}
 }
 
 type Calls struct {
@@ -496,6 +496,7 @@ type Call struct {
 	//	*Call_Deploy
 	//	*Call_ListDeployments
 	//	*Call_ListMethods
+	//	*Call_ReadObject
 	//	*Call_GetDeployment
 	//	*Call_RemoveDeployment
 	//	*Call_DrainWorker
@@ -1084,6 +1085,15 @@ func (x *Call) GetListMethods() *ListMethods {
 	return nil
 }
 
+func (x *Call) GetReadObject() *ReadObject {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ReadObject); ok {
+			return x.ReadObject
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetGetDeployment() *GetDeployment {
 	if x != nil {
 		if x, ok := x.Op.(*Call_GetDeployment); ok {
@@ -1452,6 +1462,10 @@ type Call_ListMethods struct {
 	ListMethods *ListMethods `protobuf:"bytes,124,opt,name=list_methods,json=listMethods,proto3,oneof"`
 }
 
+type Call_ReadObject struct {
+	ReadObject *ReadObject `protobuf:"bytes,128,opt,name=read_object,json=readObject,proto3,oneof"`
+}
+
 type Call_GetDeployment struct {
 	GetDeployment *GetDeployment `protobuf:"bytes,1902,opt,name=get_deployment,json=getDeployment,proto3,oneof"`
 }
@@ -1625,6 +1639,8 @@ func (*Call_Deploy) isCall_Op() {}
 func (*Call_ListDeployments) isCall_Op() {}
 
 func (*Call_ListMethods) isCall_Op() {}
+
+func (*Call_ReadObject) isCall_Op() {}
 
 func (*Call_GetDeployment) isCall_Op() {}
 
@@ -2333,6 +2349,8 @@ type Work struct {
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
 	Divisible    bool        `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
 	DividedAfter uint32      `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
+	Automatic    bool        `protobuf:"varint,323,opt,name=automatic,proto3" json:"automatic,omitempty"`                           // with divisible: the user has not chosen the size of the batch, so the batch may yield
+	Yielded      bool        `protobuf:"varint,324,opt,name=yielded,proto3" json:"yielded,omitempty"`                               // the task has a part of the inputs of a batch that has yielded; see Assign.may_yield
 	FoldPart     *InputRange `protobuf:"bytes,322,opt,name=fold_part,json=foldPart,proto3" json:"fold_part,omitempty"`              // for a part of a divided fold task: the results that it folds; needs level:4
 	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
 	// there, and changes nothing. 0: the present. From feature level 3.
@@ -2489,6 +2507,20 @@ func (x *Work) GetDividedAfter() uint32 {
 		return x.DividedAfter
 	}
 	return 0
+}
+
+func (x *Work) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
+func (x *Work) GetYielded() bool {
+	if x != nil {
+		return x.Yielded
+	}
+	return false
 }
 
 func (x *Work) GetFoldPart() *InputRange {
@@ -2770,6 +2802,8 @@ type Submit struct {
 	// Nodes ignore this field below feature level 9.
 	Awaited      bool `protobuf:"varint,980,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	ReportsWaits bool `protobuf:"varint,981,opt,name=reports_waits,json=reportsWaits,proto3" json:"reports_waits,omitempty"` // the client sets awaited and sends Hear, unlike those of release 0.8
+	// Without wait: the reply for a new task may wait so long for its end, see Task.lingered. Nodes can shorten or ignore it.
+	Linger int64 `protobuf:"varint,1020,opt,name=linger,proto3" json:"linger,omitempty"`
 	// Labels and handlers that the worker must have, sorted: "label:key=value", "handler:name".
 	Needs  []string `protobuf:"bytes,10,rep,name=needs,proto3" json:"needs,omitempty"`
 	Queue  string   `protobuf:"bytes,11,opt,name=queue,proto3" json:"queue,omitempty"` // empty: "default"
@@ -2928,6 +2962,13 @@ func (x *Submit) GetReportsWaits() bool {
 		return x.ReportsWaits
 	}
 	return false
+}
+
+func (x *Submit) GetLinger() int64 {
+	if x != nil {
+		return x.Linger
+	}
+	return 0
 }
 
 func (x *Submit) GetNeeds() []string {
@@ -3940,6 +3981,7 @@ type Signature struct {
 	IsString      []bool                 `protobuf:"varint,3,rep,packed,name=is_string,json=isString,proto3" json:"is_string,omitempty"` // for each parameter of a call; for a variadic one it describes the elements
 	Variadic      bool                   `protobuf:"varint,4,opt,name=variadic,proto3" json:"variadic,omitempty"`
 	Nullable      []bool                 `protobuf:"varint,5,rep,packed,name=nullable,proto3" json:"nullable,omitempty"` // like is_string: whether the JSON null has a meaning for the type
+	Read          bool                   `protobuf:"varint,6,opt,name=read,proto3" json:"read,omitempty"`                // its source marks it for ReadObject
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4009,6 +4051,99 @@ func (x *Signature) GetNullable() []bool {
 	return nil
 }
 
+func (x *Signature) GetRead() bool {
+	if x != nil {
+		return x.Read
+	}
+	return false
+}
+
+// ReadObject runs a deployed method on the committed fields of an object, without a log entry. The reply is a finished Task
+// without an ID. A missing object is NOT_FOUND, and a method without Signature.read is a CONFLICT. From feature level 9.
+type ReadObject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Method        string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`    // such as Account.Balance
+	Input         []byte                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`      // JSON: the argument, or an array for several parameters; empty for none
+	Exact         bool                   `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`     // encoded takes the place of input, and the result is encoded too
+	Encoded       [][]byte               `protobuf:"bytes,5,rep,name=encoded,proto3" json:"encoded,omitempty"`  // as in Work
+	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"` // includes all waits; 0: 30 seconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadObject) Reset() {
+	*x = ReadObject{}
+	mi := &file_farm_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadObject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadObject) ProtoMessage() {}
+
+func (x *ReadObject) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadObject.ProtoReflect.Descriptor instead.
+func (*ReadObject) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReadObject) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ReadObject) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *ReadObject) GetInput() []byte {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *ReadObject) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *ReadObject) GetEncoded() [][]byte {
+	if x != nil {
+		return x.Encoded
+	}
+	return nil
+}
+
+func (x *ReadObject) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
 // ListMethods returns the pattern, version, type, methods and signatures of a namespace's deployment. It needs only the
 // right for that namespace. From feature level 8.
 type ListMethods struct {
@@ -4020,7 +4155,7 @@ type ListMethods struct {
 
 func (x *ListMethods) Reset() {
 	*x = ListMethods{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4167,7 @@ func (x *ListMethods) String() string {
 func (*ListMethods) ProtoMessage() {}
 
 func (x *ListMethods) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4180,7 @@ func (x *ListMethods) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMethods.ProtoReflect.Descriptor instead.
 func (*ListMethods) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListMethods) GetNamespace() string {
@@ -4064,7 +4199,7 @@ type DeploymentList struct {
 
 func (x *DeploymentList) Reset() {
 	*x = DeploymentList{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4076,7 +4211,7 @@ func (x *DeploymentList) String() string {
 func (*DeploymentList) ProtoMessage() {}
 
 func (x *DeploymentList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4089,7 +4224,7 @@ func (x *DeploymentList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
 func (*DeploymentList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeploymentList) GetDeployments() []*Deployment {
@@ -4117,7 +4252,7 @@ type Deploy struct {
 
 func (x *Deploy) Reset() {
 	*x = Deploy{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4264,7 @@ func (x *Deploy) String() string {
 func (*Deploy) ProtoMessage() {}
 
 func (x *Deploy) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4277,7 @@ func (x *Deploy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
 func (*Deploy) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Deploy) GetDeployment() *Deployment {
@@ -4196,7 +4331,7 @@ type ListDeployments struct {
 
 func (x *ListDeployments) Reset() {
 	*x = ListDeployments{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4343,7 @@ func (x *ListDeployments) String() string {
 func (*ListDeployments) ProtoMessage() {}
 
 func (x *ListDeployments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4356,7 @@ func (x *ListDeployments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
 func (*ListDeployments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 type GetDeployment struct {
@@ -4234,7 +4369,7 @@ type GetDeployment struct {
 
 func (x *GetDeployment) Reset() {
 	*x = GetDeployment{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4381,7 @@ func (x *GetDeployment) String() string {
 func (*GetDeployment) ProtoMessage() {}
 
 func (x *GetDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4394,7 @@ func (x *GetDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
 func (*GetDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetDeployment) GetPattern() string {
@@ -4287,7 +4422,7 @@ type RemoveDeployment struct {
 
 func (x *RemoveDeployment) Reset() {
 	*x = RemoveDeployment{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4434,7 @@ func (x *RemoveDeployment) String() string {
 func (*RemoveDeployment) ProtoMessage() {}
 
 func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4447,7 @@ func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
 func (*RemoveDeployment) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveDeployment) GetPattern() string {
@@ -4344,7 +4479,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4491,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4504,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Unique) GetKey() string {
@@ -4403,7 +4538,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4415,7 +4550,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4428,7 +4563,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListQueues) GetName() string {
@@ -4453,7 +4588,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4600,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4613,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetQueue) GetName() string {
@@ -4535,7 +4670,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4682,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4695,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -4593,7 +4728,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4740,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4753,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -4650,7 +4785,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4797,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4810,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Queue) GetName() string {
@@ -4787,7 +4922,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4799,7 +4934,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4812,7 +4947,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -4846,7 +4981,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +4993,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +5006,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Wait) GetId() string {
@@ -4897,7 +5032,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5044,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5057,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Cancel) GetId() string {
@@ -4943,7 +5078,7 @@ type Hear struct {
 
 func (x *Hear) Reset() {
 	*x = Hear{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5090,7 @@ func (x *Hear) String() string {
 func (*Hear) ProtoMessage() {}
 
 func (x *Hear) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5103,7 @@ func (x *Hear) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hear.ProtoReflect.Descriptor instead.
 func (*Hear) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Hear) GetId() string {
@@ -4995,7 +5130,7 @@ type Detach struct {
 
 func (x *Detach) Reset() {
 	*x = Detach{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5142,7 @@ func (x *Detach) String() string {
 func (*Detach) ProtoMessage() {}
 
 func (x *Detach) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5155,7 @@ func (x *Detach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Detach.ProtoReflect.Descriptor instead.
 func (*Detach) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Detach) GetId() string {
@@ -5041,7 +5176,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5053,7 +5188,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5066,7 +5201,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetTask) GetId() string {
@@ -5109,7 +5244,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5256,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5269,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -5225,7 +5360,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5372,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5385,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -5305,7 +5440,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5317,7 +5452,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5330,7 +5465,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetKey) GetId() string {
@@ -5428,7 +5563,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5575,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5588,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -5488,7 +5623,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5500,7 +5635,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5513,7 +5648,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -5547,7 +5682,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5694,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5707,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -5600,7 +5735,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5747,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5760,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -5658,7 +5793,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5805,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5818,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -5708,7 +5843,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5720,7 +5855,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5733,7 +5868,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -5784,7 +5919,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5796,7 +5931,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5809,7 +5944,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -5846,7 +5981,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5993,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +6006,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -5909,7 +6044,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5921,7 +6056,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5934,7 +6069,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -5976,7 +6111,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5988,7 +6123,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6001,7 +6136,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -6032,7 +6167,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6044,7 +6179,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6057,7 +6192,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Finding) GetCode() string {
@@ -6106,7 +6241,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6118,7 +6253,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6131,7 +6266,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OpenJob) GetId() string {
@@ -6186,7 +6321,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6333,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6346,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -6354,7 +6489,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6366,7 +6501,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6379,7 +6514,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -6429,7 +6564,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +6576,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +6589,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FileID) GetPath() string {
@@ -6489,7 +6624,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6501,7 +6636,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6514,7 +6649,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SealJob) GetId() string {
@@ -6549,7 +6684,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6561,7 +6696,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6574,7 +6709,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetJob) GetId() string {
@@ -6617,7 +6752,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6629,7 +6764,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6642,7 +6777,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LimitJob) GetId() string {
@@ -6698,7 +6833,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6710,7 +6845,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6723,7 +6858,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CancelJob) GetId() string {
@@ -6752,7 +6887,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6764,7 +6899,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6777,7 +6912,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -6813,7 +6948,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6960,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6973,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RetryJob) GetId() string {
@@ -6902,7 +7037,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6914,7 +7049,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6927,7 +7062,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -6963,7 +7098,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6975,7 +7110,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6988,7 +7123,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7017,7 +7152,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7029,7 +7164,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7042,7 +7177,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7076,7 +7211,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7088,7 +7223,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7101,7 +7236,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7129,7 +7264,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7141,7 +7276,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7154,7 +7289,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7182,7 +7317,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7194,7 +7329,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7207,7 +7342,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -7223,6 +7358,7 @@ type Task struct {
 	Namespace   string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Job         string                 `protobuf:"bytes,3,opt,name=job,proto3" json:"job,omitempty"`
 	State       string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Lingered    bool                   `protobuf:"varint,1020,opt,name=lingered,proto3" json:"lingered,omitempty"` // the Submit has created this task, which has ended within Submit.linger
 	Attempt     uint32                 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Worker      string                 `protobuf:"bytes,6,opt,name=worker,proto3" json:"worker,omitempty"`
 	Value       []byte                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"` // JSON
@@ -7315,7 +7451,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7327,7 +7463,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7340,7 +7476,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Task) GetId() string {
@@ -7369,6 +7505,13 @@ func (x *Task) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *Task) GetLingered() bool {
+	if x != nil {
+		return x.Lingered
+	}
+	return false
 }
 
 func (x *Task) GetAttempt() uint32 {
@@ -7896,7 +8039,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7908,7 +8051,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7921,7 +8064,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -7979,7 +8122,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7991,7 +8134,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8004,7 +8147,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8072,7 +8215,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8084,7 +8227,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8097,7 +8240,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -8288,7 +8431,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8300,7 +8443,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8313,7 +8456,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -8355,7 +8498,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8367,7 +8510,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8380,7 +8523,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -8408,7 +8551,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8420,7 +8563,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8433,7 +8576,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -8471,7 +8614,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8483,7 +8626,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8496,7 +8639,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Failure) GetTask() string {
@@ -8557,7 +8700,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8569,7 +8712,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8582,7 +8725,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -8638,7 +8781,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8650,7 +8793,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8663,7 +8806,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -8702,7 +8845,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8714,7 +8857,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8727,7 +8870,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -8811,7 +8954,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8823,7 +8966,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8836,7 +8979,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -8871,7 +9014,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8883,7 +9026,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8896,7 +9039,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -8972,7 +9115,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9127,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9140,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9017,7 +9160,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9029,7 +9172,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9042,7 +9185,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9073,7 +9216,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9085,7 +9228,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9098,7 +9241,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -9151,7 +9294,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9163,7 +9306,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9176,7 +9319,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 type Overview struct {
@@ -9205,7 +9348,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9217,7 +9360,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9230,7 +9373,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -9373,7 +9516,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9385,7 +9528,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9398,7 +9541,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -9506,7 +9649,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9518,7 +9661,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9531,7 +9674,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -9594,7 +9737,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9606,7 +9749,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9619,7 +9762,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -9707,7 +9850,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9719,7 +9862,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9732,7 +9875,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -9789,7 +9932,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9801,7 +9944,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9814,7 +9957,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -9866,7 +10009,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9878,7 +10021,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9891,7 +10034,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -9994,7 +10137,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10006,7 +10149,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10019,7 +10162,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10041,7 +10184,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10053,7 +10196,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10066,7 +10209,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -10106,7 +10249,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10118,7 +10261,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10131,7 +10274,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -10150,7 +10293,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10162,7 +10305,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10175,7 +10318,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -10197,7 +10340,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10209,7 +10352,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10222,7 +10365,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -10264,7 +10407,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10276,7 +10419,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10289,7 +10432,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ItemChange) GetName() string {
@@ -10328,7 +10471,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10340,7 +10483,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10353,7 +10496,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -10403,7 +10546,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10415,7 +10558,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10428,7 +10571,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -10497,7 +10640,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10509,7 +10652,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10522,7 +10665,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -10560,7 +10703,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10572,7 +10715,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10585,7 +10728,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Namespace) GetName() string {
@@ -10690,7 +10833,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10702,7 +10845,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +10858,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -10746,7 +10889,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10758,7 +10901,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10771,7 +10914,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -10828,7 +10971,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10840,7 +10983,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10853,7 +10996,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -10885,7 +11028,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10897,7 +11040,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10910,7 +11053,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -10953,7 +11096,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10965,7 +11108,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10978,7 +11121,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -11020,7 +11163,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11032,7 +11175,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11045,7 +11188,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Declaration) GetName() string {
@@ -11134,7 +11277,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11146,7 +11289,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11159,7 +11302,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Job) GetId() string {
@@ -11547,7 +11690,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11559,7 +11702,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11572,7 +11715,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *JobWorker) GetId() string {
@@ -11630,7 +11773,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11642,7 +11785,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11655,7 +11798,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Straggler) GetJob() string {
@@ -11752,7 +11895,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11764,7 +11907,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11777,7 +11920,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *JobWait) GetCause() string {
@@ -11847,7 +11990,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11859,7 +12002,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11872,7 +12015,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -11892,7 +12035,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11904,7 +12047,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11917,7 +12060,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -11964,7 +12107,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11976,7 +12119,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11989,7 +12132,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Status) GetLeader() string {
@@ -12152,7 +12295,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12164,7 +12307,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12177,7 +12320,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -12218,7 +12361,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12230,7 +12373,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12243,7 +12386,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -12275,7 +12418,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12287,7 +12430,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12300,7 +12443,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Problem) GetKind() string {
@@ -12357,7 +12500,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12369,7 +12512,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12382,7 +12525,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12423,7 +12566,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12435,7 +12578,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12448,7 +12591,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12501,7 +12644,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12513,7 +12656,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12526,7 +12669,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -12760,7 +12903,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12772,7 +12915,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12785,7 +12928,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -12837,7 +12980,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12849,7 +12992,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12862,7 +13005,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -12915,7 +13058,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12927,7 +13070,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12940,7 +13083,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 type FenceRequest struct {
@@ -12952,7 +13095,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12964,7 +13107,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12977,7 +13120,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -12996,7 +13139,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13008,7 +13151,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13021,7 +13164,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13039,7 +13182,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13051,7 +13194,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13064,7 +13207,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 type TidyReply struct {
@@ -13075,7 +13218,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13087,7 +13230,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13100,7 +13243,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13115,7 +13258,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13127,7 +13270,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13140,7 +13283,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13185,7 +13328,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13197,7 +13340,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13210,7 +13353,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13346,7 +13489,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13358,7 +13501,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13371,7 +13514,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13420,7 +13563,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13432,7 +13575,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13445,7 +13588,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13484,7 +13627,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13639,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13652,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13596,7 +13739,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13608,7 +13751,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13621,7 +13764,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Output) GetTask() string {
@@ -13672,7 +13815,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13684,7 +13827,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13697,7 +13840,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Progress) GetTask() string {
@@ -13758,7 +13901,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13770,7 +13913,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13783,7 +13926,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -13899,7 +14042,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +14054,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +14067,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14012,7 +14155,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14024,7 +14167,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14037,7 +14180,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14087,13 +14230,14 @@ type Use struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Millicpus     uint32                 `protobuf:"varint,1,opt,name=millicpus,proto3" json:"millicpus,omitempty"` // 1000 is one busy processor
 	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`       // bytes
+	Shortages     []*SlotShortage        `protobuf:"bytes,3,rep,name=shortages,proto3" json:"shortages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14105,7 +14249,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14118,7 +14262,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14135,6 +14279,74 @@ func (x *Use) GetMemory() int64 {
 	return 0
 }
 
+func (x *Use) GetShortages() []*SlotShortage {
+	if x != nil {
+		return x.Shortages
+	}
+	return nil
+}
+
+// SlotShortage reports that calls wait on a worker although their deployment has free slots there.
+type SlotShortage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deployment    string                 `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"`                 // its pattern
+	Method        string                 `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`                         // the method that needs the most memory; empty if the worker lacks open files instead
+	CallBytes     int64                  `protobuf:"varint,3,opt,name=call_bytes,json=callBytes,proto3" json:"call_bytes,omitempty"` // memory that the worker expects for a call of that method
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotShortage) Reset() {
+	*x = SlotShortage{}
+	mi := &file_farm_proto_msgTypes[142]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotShortage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotShortage) ProtoMessage() {}
+
+func (x *SlotShortage) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[142]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
+func (*SlotShortage) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{142}
+}
+
+func (x *SlotShortage) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *SlotShortage) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *SlotShortage) GetCallBytes() int64 {
+	if x != nil {
+		return x.CallBytes
+	}
+	return 0
+}
+
 type Slots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slots         uint32                 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"` // 0: no attempts for now
@@ -14144,7 +14356,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14156,7 +14368,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14169,7 +14381,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14194,11 +14406,12 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo     bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
-	Level    uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`       // highest feature level that a worker machine supports; 0 for other workers
-	Paced    bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`       // the worker follows Instruction.pace
-	Offers   *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`      // what the worker has; nil if it does not say
-	Lifetime int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // time from now until the worker ends; 0: no limit
+	Echo      bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level     uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`                          // highest feature level that a worker machine supports; 0 for other workers
+	Paced     bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`                          // the worker follows Instruction.pace
+	ReadSlots uint32     `protobuf:"varint,165,opt,name=read_slots,json=readSlots,proto3" json:"read_slots,omitempty"` // reads that it runs at the same time, beside its slots; 0: it takes none
+	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                         // what the worker has; nil if it does not say
+	Lifetime  int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                    // time from now until the worker ends; 0: no limit
 	// The ends of this connection as the worker sees them, or empty. They reveal a tunnel or proxy to the leader.
 	LocalAddress  string `protobuf:"bytes,610,opt,name=local_address,json=localAddress,proto3" json:"local_address,omitempty"`
 	RemoteAddress string `protobuf:"bytes,611,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
@@ -14209,7 +14422,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14221,7 +14434,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14234,7 +14447,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14314,6 +14527,13 @@ func (x *Hello) GetPaced() bool {
 	return false
 }
 
+func (x *Hello) GetReadSlots() uint32 {
+	if x != nil {
+		return x.ReadSlots
+	}
+	return 0
+}
+
 func (x *Hello) GetOffers() *Resources {
 	if x != nil {
 		return x.Offers
@@ -14361,7 +14581,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14373,7 +14593,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14386,7 +14606,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14421,7 +14641,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14433,7 +14653,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14446,7 +14666,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14471,7 +14691,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14483,7 +14703,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14496,7 +14716,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 type Location struct {
@@ -14512,7 +14732,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14524,7 +14744,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14537,7 +14757,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Location) GetCluster() string {
@@ -14585,7 +14805,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14597,7 +14817,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14610,7 +14830,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14634,7 +14854,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14646,7 +14866,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14659,7 +14879,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14684,20 +14904,22 @@ func (x *AttemptRef) GetVersion() uint64 {
 }
 
 type Complete struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Epoch   uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Base    uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"` // version of the namespace from which the attempt started
-	Ending  Ending                 `protobuf:"varint,5,opt,name=ending,proto3,enum=farm.v1.Ending" json:"ending,omitempty"`
-	Cause   string                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
-	Put     []*Item                `protobuf:"bytes,7,rep,name=put,proto3" json:"put,omitempty"`       // changed items, sorted by key
-	Delete  []string               `protobuf:"bytes,8,rep,name=delete,proto3" json:"delete,omitempty"` // keys of deleted items, sorted
-	Outcome *Outcome               `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	Took    int64                  `protobuf:"varint,10,opt,name=took,proto3" json:"took,omitempty"`
-	Done    uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"`     // for a job's task: number of inputs with a result
-	Wait    int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"`     // with SNOOZED: delay until the next attempt
-	Until   int64                  `protobuf:"varint,1670,opt,name=until,proto3" json:"until,omitempty"` // with BLOCKED, for a handler: calendar time at which the wait ends without a change; 0: never
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Task      string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt   uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Base      uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"`   // version of the namespace from which the attempt started
+	Read      uint64                 `protobuf:"varint,165,opt,name=read,proto3" json:"read,omitempty"` // as in Assign. The ending INCOMPLETE then asks for the whole namespace
+	Ending    Ending                 `protobuf:"varint,5,opt,name=ending,proto3,enum=farm.v1.Ending" json:"ending,omitempty"`
+	Cause     string                 `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
+	Put       []*Item                `protobuf:"bytes,7,rep,name=put,proto3" json:"put,omitempty"`       // changed items, sorted by key
+	Delete    []string               `protobuf:"bytes,8,rep,name=delete,proto3" json:"delete,omitempty"` // keys of deleted items, sorted
+	Outcome   *Outcome               `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Took      int64                  `protobuf:"varint,10,opt,name=took,proto3" json:"took,omitempty"`
+	Done      uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"`            // for a job's task: number of inputs with a result
+	Unstarted uint32                 `protobuf:"varint,320,opt,name=unstarted,proto3" json:"unstarted,omitempty"` // number of inputs at the end of the batch that have not run; see Assign.may_yield
+	Wait      int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"`            // with SNOOZED: delay until the next attempt
+	Until     int64                  `protobuf:"varint,1670,opt,name=until,proto3" json:"until,omitempty"`        // with BLOCKED, for a handler: calendar time at which the wait ends without a change; 0: never
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
@@ -14722,7 +14944,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14734,7 +14956,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14747,7 +14969,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Complete) GetTask() string {
@@ -14774,6 +14996,13 @@ func (x *Complete) GetEpoch() uint64 {
 func (x *Complete) GetBase() uint64 {
 	if x != nil {
 		return x.Base
+	}
+	return 0
+}
+
+func (x *Complete) GetRead() uint64 {
+	if x != nil {
+		return x.Read
 	}
 	return 0
 }
@@ -14823,6 +15052,13 @@ func (x *Complete) GetTook() int64 {
 func (x *Complete) GetDone() uint64 {
 	if x != nil {
 		return x.Done
+	}
+	return 0
+}
+
+func (x *Complete) GetUnstarted() uint32 {
+	if x != nil {
+		return x.Unstarted
 	}
 	return 0
 }
@@ -14940,7 +15176,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14952,7 +15188,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14965,7 +15201,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15022,7 +15258,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15034,7 +15270,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15047,7 +15283,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Item) GetKey() string {
@@ -15089,7 +15325,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15101,7 +15337,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15114,7 +15350,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15148,7 +15384,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15160,7 +15396,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15173,7 +15409,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15222,7 +15458,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15234,7 +15470,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15247,7 +15483,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Executable) GetArch() string {
@@ -15275,7 +15511,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15287,7 +15523,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15300,7 +15536,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15335,7 +15571,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15347,7 +15583,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15360,7 +15596,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15396,7 +15632,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15408,7 +15644,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15421,7 +15657,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15462,7 +15698,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15474,7 +15710,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15487,7 +15723,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15515,7 +15751,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15527,7 +15763,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15540,7 +15776,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15576,7 +15812,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15588,7 +15824,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15601,7 +15837,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15642,7 +15878,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15654,7 +15890,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15667,7 +15903,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15691,6 +15927,7 @@ type Instruction struct {
 	//	*Instruction_Patience
 	//	*Instruction_Checkpoint
 	//	*Instruction_Pace
+	//	*Instruction_EndRead
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15698,7 +15935,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15710,7 +15947,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15723,7 +15960,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -15823,6 +16060,15 @@ func (x *Instruction) GetPace() *Welcome {
 	return nil
 }
 
+func (x *Instruction) GetEndRead() uint64 {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_EndRead); ok {
+			return x.EndRead
+		}
+	}
+	return 0
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -15869,6 +16115,10 @@ type Instruction_Pace struct {
 	Pace *Welcome `protobuf:"bytes,421,opt,name=pace,proto3,oneof"` // replaces the times of welcome; only for a worker with Hello.paced
 }
 
+type Instruction_EndRead struct {
+	EndRead uint64 `protobuf:"varint,165,opt,name=end_read,json=endRead,proto3,oneof"` // nobody waits for the report with this Assign.read
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -15889,6 +16139,8 @@ func (*Instruction_Checkpoint) isInstruction_Do() {}
 
 func (*Instruction_Pace) isInstruction_Do() {}
 
+func (*Instruction_EndRead) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`                                // a worker that sends nothing for this time is considered lost
@@ -15901,7 +16153,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15913,7 +16165,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15926,7 +16178,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -15958,47 +16210,52 @@ func (x *Welcome) GetDrained() bool {
 }
 
 type Assign struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                          // instead of results, encoded and result_type: as in Complete
-	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
-	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
-	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
-	MayTie             bool                   `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
-	IsRequest          bool                   `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`                               // for methods: the task has a reply, so a returned error is an answer
-	RepliesTo          *RequestEnd            `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                                // for a reply; the field after has the result of its request
-	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
-	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
-	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
-	SubtaskBase        string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
-	RunAt              int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
-	Holds              []string               `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                                        // for handlers: namespaces that no other task can change before the attempt has ended
-	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
-	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
-	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
-	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
-	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
-	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
-	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
-	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
-	MayAttachArguments bool                   `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
-	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Task      string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt   uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work      []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout   int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job       string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec      *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold      bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results   [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load      *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared    *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order     uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded   [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	// Number of a read, which has no task and ends with the stream; 0 for an attempt. Its load updates a copy of the namespace
+	// that only reads use. Only for a worker with Hello.read_slots.
+	Read          uint64        `protobuf:"varint,165,opt,name=read,proto3" json:"read,omitempty"`
+	ResultType    string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult   *Manifest     `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`        // instead of results, encoded and result_type: as in Complete
+	Last          bool          `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                         // if this attempt fails, the task has failed for good
+	Left          int64         `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                         // time from the assignment to the task's deadline; 0: no deadline
+	After         []*Dependency `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                       // results of the tasks that a cell depends on
+	MayTie        bool          `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                      // for methods: the farm has feature level 8, so every leader knows Complete.timers and Complete.replies
+	IsRequest     bool          `protobuf:"varint,141,opt,name=is_request,json=isRequest,proto3" json:"is_request,omitempty"`             // for methods: the task has a reply, so a returned error is an answer
+	RepliesTo     *RequestEnd   `protobuf:"bytes,142,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`              // for a reply; the field after has the result of its request
+	Trace         string        `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                       // W3C traceparent of the attempt's span; empty without tracing
+	Now           int64         `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                         // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
+	MayWait       bool          `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                  // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
+	SubtaskBase   string        `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`       // replaces the task's ID in the derived IDs of its subtasks; usually empty
+	RunAt         int64         `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                        // calendar time at which a user has run the task's schedule; 0 for other tasks
+	Holds         []string      `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                      // for handlers: namespaces that no other task can change before the attempt has ended
+	Kind          string        `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
+	MayCheckpoint bool          `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
+	// An automatic batch may stop between two inputs if it is slow, and report Complete.unstarted. From feature level 9.
+	MayYield           bool         `protobuf:"varint,320,opt,name=may_yield,json=mayYield,proto3" json:"may_yield,omitempty"`
+	HasCheckpoint      bool         `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
+	Resources          *Resources   `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
+	Duration           int64        `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
+	Attached           *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
+	By                 string       `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
+	Grants             []string     `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool         `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool         `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	MayAttachArguments bool         `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
+	MayKeepLargeFiles  bool         `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
 	// The farm has feature level 7 and no worker of an earlier release, so a stored variable can number its objects unlike a
 	// complete encoding.
 	MayRenumber bool   `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`
@@ -16019,7 +16276,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16031,7 +16288,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16044,7 +16301,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Assign) GetTask() string {
@@ -16143,6 +16400,13 @@ func (x *Assign) GetEncoded() [][]byte {
 		return x.Encoded
 	}
 	return nil
+}
+
+func (x *Assign) GetRead() uint64 {
+	if x != nil {
+		return x.Read
+	}
+	return 0
 }
 
 func (x *Assign) GetResultType() string {
@@ -16253,6 +16517,13 @@ func (x *Assign) GetKind() string {
 func (x *Assign) GetMayCheckpoint() bool {
 	if x != nil {
 		return x.MayCheckpoint
+	}
+	return false
+}
+
+func (x *Assign) GetMayYield() bool {
+	if x != nil {
+		return x.MayYield
 	}
 	return false
 }
@@ -16418,7 +16689,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16430,7 +16701,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16443,7 +16714,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -16489,7 +16760,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16501,7 +16772,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16514,7 +16785,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16571,7 +16842,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16583,7 +16854,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16596,7 +16867,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16631,7 +16902,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16643,7 +16914,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16656,7 +16927,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16685,7 +16956,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16697,7 +16968,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16710,7 +16981,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -16741,7 +17012,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16753,7 +17024,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16766,7 +17037,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -16806,7 +17077,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16818,7 +17089,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16831,7 +17102,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Shared) GetOwn() string {
@@ -16880,7 +17151,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16892,7 +17163,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16905,7 +17176,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -16934,7 +17205,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16946,7 +17217,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16959,7 +17230,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -16995,7 +17266,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17007,7 +17278,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17020,7 +17291,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17057,7 +17328,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17069,7 +17340,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17082,7 +17353,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17129,7 +17400,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17141,7 +17412,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17154,7 +17425,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Commit) GetId() string {
@@ -17197,7 +17468,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17209,7 +17480,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17222,7 +17493,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17273,7 +17544,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17285,7 +17556,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17298,7 +17569,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17340,7 +17611,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17352,7 +17623,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17365,7 +17636,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17393,7 +17664,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17405,7 +17676,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17418,7 +17689,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17451,7 +17722,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17463,7 +17734,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17476,7 +17747,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17535,7 +17806,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17547,7 +17818,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17560,7 +17831,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17614,7 +17885,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17626,7 +17897,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17639,7 +17910,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 type RemoveRequest struct {
@@ -17651,7 +17922,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17663,7 +17934,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17676,7 +17947,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17697,7 +17968,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17709,7 +17980,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17722,7 +17993,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -17754,7 +18025,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17766,7 +18037,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17779,7 +18050,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 type TrustReply struct {
@@ -17791,7 +18062,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17803,7 +18074,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17816,7 +18087,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -17840,7 +18111,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17852,7 +18123,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17865,7 +18136,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Security) GetMode() string {
@@ -17918,7 +18189,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17930,7 +18201,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17943,7 +18214,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Token) GetId() string {
@@ -18049,7 +18320,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18061,7 +18332,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18074,7 +18345,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18108,7 +18379,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18120,7 +18391,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18133,7 +18404,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18152,7 +18423,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18164,7 +18435,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18177,7 +18448,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18196,7 +18467,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18208,7 +18479,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18221,7 +18492,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18243,7 +18514,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18255,7 +18526,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18268,7 +18539,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18295,7 +18566,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18307,7 +18578,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18320,7 +18591,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18340,7 +18611,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18352,7 +18623,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18365,7 +18636,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18384,7 +18655,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18396,7 +18667,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18409,7 +18680,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18433,7 +18704,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18445,7 +18716,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18458,7 +18729,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18513,7 +18784,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18525,7 +18796,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18538,7 +18809,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18557,7 +18828,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18569,7 +18840,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18582,7 +18853,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18595,7 +18866,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18607,7 +18878,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18620,7 +18891,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18642,7 +18913,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18654,7 +18925,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18667,7 +18938,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18700,7 +18971,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18712,7 +18983,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18725,7 +18996,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -18738,7 +19009,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18750,7 +19021,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18763,7 +19034,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -18790,7 +19061,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18802,7 +19073,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18815,7 +19086,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *OpenStep) GetId() string {
@@ -18878,7 +19149,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18890,7 +19161,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18903,7 +19174,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -18930,7 +19201,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18942,7 +19213,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18955,7 +19226,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *GetStep) GetId() string {
@@ -18981,7 +19252,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18993,7 +19264,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19006,7 +19277,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 // Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
@@ -19041,7 +19312,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19053,7 +19324,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19066,7 +19337,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Step) GetId() string {
@@ -19225,7 +19496,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19237,7 +19508,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19250,7 +19521,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -19269,7 +19540,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb0\x1f\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xe9\x1f\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -19341,7 +19612,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12*\n" +
 	"\x06deploy\x18\xec\x0e \x01(\v2\x0f.farm.v1.DeployH\x00R\x06deploy\x12F\n" +
 	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x129\n" +
-	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x12@\n" +
+	"\flist_methods\x18| \x01(\v2\x14.farm.v1.ListMethodsH\x00R\vlistMethods\x127\n" +
+	"\vread_object\x18\x80\x01 \x01(\v2\x13.farm.v1.ReadObjectH\x00R\n" +
+	"readObject\x12@\n" +
 	"\x0eget_deployment\x18\xee\x0e \x01(\v2\x16.farm.v1.GetDeploymentH\x00R\rgetDeployment\x12I\n" +
 	"\x11remove_deployment\x18\xef\x0e \x01(\v2\x19.farm.v1.RemoveDeploymentH\x00R\x10removeDeployment\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
@@ -19409,7 +19682,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xd2\a\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -19426,7 +19699,9 @@ const file_farm_proto_rawDesc = "" +
 	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
 	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x1d\n" +
 	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
-	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x121\n" +
+	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x12\x1d\n" +
+	"\tautomatic\x18\xc3\x02 \x01(\bR\tautomatic\x12\x19\n" +
+	"\ayielded\x18\xc4\x02 \x01(\bR\ayielded\x121\n" +
 	"\tfold_part\x18\xc2\x02 \x01(\v2\x13.farm.v1.InputRangeR\bfoldPart\x12\x18\n" +
 	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x12\x13\n" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
@@ -19468,7 +19743,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xe9\b\n" +
+	" \x01(\tR\rchangedCommon\"\x82\t\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -19481,7 +19756,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04wait\x18\t \x01(\bR\x04wait\x12\x1a\n" +
 	"\bdetached\x18i \x01(\bR\bdetached\x12\x19\n" +
 	"\aawaited\x18\xd4\a \x01(\bR\aawaited\x12$\n" +
-	"\rreports_waits\x18\xd5\a \x01(\bR\freportsWaits\x12\x14\n" +
+	"\rreports_waits\x18\xd5\a \x01(\bR\freportsWaits\x12\x17\n" +
+	"\x06linger\x18\xfc\a \x01(\x03R\x06linger\x12\x14\n" +
 	"\x05needs\x18\n" +
 	" \x03(\tR\x05needs\x12\x14\n" +
 	"\x05queue\x18\v \x01(\tR\x05queue\x12\x10\n" +
@@ -19578,13 +19854,22 @@ const file_farm_proto_rawDesc = "" +
 	"\x05slots\x18v \x01(\rR\x05slots\x122\n" +
 	"\n" +
 	"signatures\x18w \x03(\v2\x12.farm.v1.SignatureR\n" +
-	"signatures\"\x8c\x01\n" +
+	"signatures\"\xa0\x01\n" +
 	"\tSignature\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1b\n" +
 	"\tis_string\x18\x03 \x03(\bR\bisString\x12\x1a\n" +
 	"\bvariadic\x18\x04 \x01(\bR\bvariadic\x12\x1a\n" +
-	"\bnullable\x18\x05 \x03(\bR\bnullable\"+\n" +
+	"\bnullable\x18\x05 \x03(\bR\bnullable\x12\x12\n" +
+	"\x04read\x18\x06 \x01(\bR\x04read\"\xa2\x01\n" +
+	"\n" +
+	"ReadObject\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x14\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x12\x14\n" +
+	"\x05exact\x18\x04 \x01(\bR\x05exact\x12\x18\n" +
+	"\aencoded\x18\x05 \x03(\fR\aencoded\x12\x18\n" +
+	"\atimeout\x18\x06 \x01(\x03R\atimeout\"+\n" +
 	"\vListMethods\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"G\n" +
 	"\x0eDeploymentList\x125\n" +
@@ -19838,12 +20123,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x83\x13\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa0\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03job\x18\x03 \x01(\tR\x03job\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\x12\x18\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1b\n" +
+	"\blingered\x18\xfc\a \x01(\bR\blingered\x12\x18\n" +
 	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06worker\x18\x06 \x01(\tR\x06worker\x12\x14\n" +
 	"\x05value\x18\a \x01(\fR\x05value\x12\x12\n" +
@@ -20530,12 +20816,20 @@ const file_farm_proto_rawDesc = "" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12'\n" +
 	"\x05files\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x18\n" +
-	"\amissing\x18\x06 \x01(\bR\amissing\";\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\"p\n" +
 	"\x03Use\x12\x1c\n" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
-	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
+	"\x06memory\x18\x02 \x01(\x03R\x06memory\x123\n" +
+	"\tshortages\x18\x03 \x03(\v2\x15.farm.v1.SlotShortageR\tshortages\"e\n" +
+	"\fSlotShortage\x12\x1e\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\tR\n" +
+	"deployment\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x1d\n" +
+	"\n" +
+	"call_bytes\x18\x03 \x01(\x03R\tcallBytes\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xdf\x03\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xff\x03\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -20548,7 +20842,9 @@ const file_farm_proto_rawDesc = "" +
 	" \x03(\tR\x03has\x12\x12\n" +
 	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
 	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x15\n" +
-	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12+\n" +
+	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12\x1e\n" +
+	"\n" +
+	"read_slots\x18\xa5\x01 \x01(\rR\treadSlots\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
 	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\x12$\n" +
 	"\rlocal_address\x18\xe2\x04 \x01(\tR\flocalAddress\x12&\n" +
@@ -20578,12 +20874,13 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xb8\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xec\x06\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x12\n" +
-	"\x04base\x18\x04 \x01(\x04R\x04base\x12'\n" +
+	"\x04base\x18\x04 \x01(\x04R\x04base\x12\x13\n" +
+	"\x04read\x18\xa5\x01 \x01(\x04R\x04read\x12'\n" +
 	"\x06ending\x18\x05 \x01(\x0e2\x0f.farm.v1.EndingR\x06ending\x12\x14\n" +
 	"\x05cause\x18\x06 \x01(\tR\x05cause\x12\x1f\n" +
 	"\x03put\x18\a \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
@@ -20591,7 +20888,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aoutcome\x18\t \x01(\v2\x10.farm.v1.OutcomeR\aoutcome\x12\x12\n" +
 	"\x04took\x18\n" +
 	" \x01(\x03R\x04took\x12\x12\n" +
-	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
+	"\x04done\x182 \x01(\x04R\x04done\x12\x1d\n" +
+	"\tunstarted\x18\xc0\x02 \x01(\rR\tunstarted\x12\x12\n" +
 	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12\x15\n" +
 	"\x05until\x18\x86\r \x01(\x03R\x05until\x12)\n" +
 	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12-\n" +
@@ -20661,7 +20959,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc7\x03\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xe5\x03\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -20674,13 +20972,14 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
 	"checkpoint\x12'\n" +
-	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04paceB\x04\n" +
+	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
+	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendReadB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xd4\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\x87\r\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -20696,7 +20995,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04load\x18\v \x01(\v2\r.farm.v1.LoadR\x04load\x12(\n" +
 	"\x06shared\x18\x84\x02 \x01(\v2\x0f.farm.v1.SharedR\x06shared\x12\x14\n" +
 	"\x05order\x18\f \x01(\x04R\x05order\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12 \n" +
+	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12\x13\n" +
+	"\x04read\x18\xa5\x01 \x01(\x04R\x04read\x12 \n" +
 	"\vresult_type\x18\x97\x01 \x01(\tR\n" +
 	"resultType\x125\n" +
 	"\flarge_result\x18\x98\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12\x12\n" +
@@ -20715,7 +21015,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06run_at\x18\x89\r \x01(\x03R\x05runAt\x12\x15\n" +
 	"\x05holds\x18\x8a\r \x03(\tR\x05holds\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
-	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
+	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12\x1c\n" +
+	"\tmay_yield\x18\xc0\x02 \x01(\bR\bmayYield\x12&\n" +
 	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +
 	"\tresources\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\tresources\x12\x1b\n" +
 	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
@@ -21047,7 +21348,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 223)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -21076,560 +21377,564 @@ var file_farm_proto_goTypes = []any{
 	(*ChangeSchedule)(nil),    // 24: farm.v1.ChangeSchedule
 	(*Deployment)(nil),        // 25: farm.v1.Deployment
 	(*Signature)(nil),         // 26: farm.v1.Signature
-	(*ListMethods)(nil),       // 27: farm.v1.ListMethods
-	(*DeploymentList)(nil),    // 28: farm.v1.DeploymentList
-	(*Deploy)(nil),            // 29: farm.v1.Deploy
-	(*ListDeployments)(nil),   // 30: farm.v1.ListDeployments
-	(*GetDeployment)(nil),     // 31: farm.v1.GetDeployment
-	(*RemoveDeployment)(nil),  // 32: farm.v1.RemoveDeployment
-	(*Unique)(nil),            // 33: farm.v1.Unique
-	(*ListQueues)(nil),        // 34: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 35: farm.v1.SetQueue
-	(*Rate)(nil),              // 36: farm.v1.Rate
-	(*QueueList)(nil),         // 37: farm.v1.QueueList
-	(*Queue)(nil),             // 38: farm.v1.Queue
-	(*QueueKey)(nil),          // 39: farm.v1.QueueKey
-	(*Wait)(nil),              // 40: farm.v1.Wait
-	(*Cancel)(nil),            // 41: farm.v1.Cancel
-	(*Hear)(nil),              // 42: farm.v1.Hear
-	(*Detach)(nil),            // 43: farm.v1.Detach
-	(*GetTask)(nil),           // 44: farm.v1.GetTask
-	(*ListTasks)(nil),         // 45: farm.v1.ListTasks
-	(*GetKey)(nil),            // 46: farm.v1.GetKey
-	(*SetKey)(nil),            // 47: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 48: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 49: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 50: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 51: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 52: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 53: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 54: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 55: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 56: farm.v1.CheckCode
-	(*Findings)(nil),          // 57: farm.v1.Findings
-	(*Finding)(nil),           // 58: farm.v1.Finding
-	(*OpenJob)(nil),           // 59: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 60: farm.v1.JobSpec
-	(*Here)(nil),              // 61: farm.v1.Here
-	(*FileID)(nil),            // 62: farm.v1.FileID
-	(*SealJob)(nil),           // 63: farm.v1.SealJob
-	(*GetJob)(nil),            // 64: farm.v1.GetJob
-	(*LimitJob)(nil),          // 65: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 66: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 67: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 68: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 69: farm.v1.JobLimits
-	(*Receipt)(nil),           // 70: farm.v1.Receipt
-	(*ListJobs)(nil),          // 71: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 72: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 73: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 74: farm.v1.StopWorker
-	(*Task)(nil),              // 75: farm.v1.Task
-	(*AttemptLog)(nil),        // 76: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 77: farm.v1.TaskError
-	(*Outcome)(nil),           // 78: farm.v1.Outcome
-	(*SlowStep)(nil),          // 79: farm.v1.SlowStep
-	(*InputError)(nil),        // 80: farm.v1.InputError
-	(*FailureList)(nil),       // 81: farm.v1.FailureList
-	(*Failure)(nil),           // 82: farm.v1.Failure
-	(*TaskList)(nil),          // 83: farm.v1.TaskList
-	(*InputRange)(nil),        // 84: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 85: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 86: farm.v1.GetActivity
-	(*Activity)(nil),          // 87: farm.v1.Activity
-	(*CountCalls)(nil),        // 88: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 89: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 90: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 91: farm.v1.GetOverview
-	(*Overview)(nil),          // 92: farm.v1.Overview
-	(*QueueActivity)(nil),     // 93: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 94: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 95: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 96: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 97: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 98: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 99: farm.v1.GetWork
-	(*TaskWork)(nil),          // 100: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 101: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 102: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 103: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 104: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 105: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 106: farm.v1.Variable
-	(*NamespaceList)(nil),     // 107: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 108: farm.v1.Namespace
-	(*History)(nil),           // 109: farm.v1.History
-	(*Version)(nil),           // 110: farm.v1.Version
-	(*ListMessages)(nil),      // 111: farm.v1.ListMessages
-	(*MessageList)(nil),       // 112: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 113: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 114: farm.v1.Declaration
-	(*Job)(nil),               // 115: farm.v1.Job
-	(*JobWorker)(nil),         // 116: farm.v1.JobWorker
-	(*Straggler)(nil),         // 117: farm.v1.Straggler
-	(*JobWait)(nil),           // 118: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 119: farm.v1.RemoveJob
-	(*JobList)(nil),           // 120: farm.v1.JobList
-	(*Status)(nil),            // 121: farm.v1.Status
-	(*Retention)(nil),         // 122: farm.v1.Retention
-	(*QueueRetention)(nil),    // 123: farm.v1.QueueRetention
-	(*Problem)(nil),           // 124: farm.v1.Problem
-	(*LimitUsage)(nil),        // 125: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 126: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 127: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 128: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 129: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 130: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 131: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 132: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 133: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 134: farm.v1.TidyReply
-	(*Mark)(nil),              // 135: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 136: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 137: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 138: farm.v1.WatchRequest
-	(*Event)(nil),             // 139: farm.v1.Event
-	(*Output)(nil),            // 140: farm.v1.Output
-	(*Progress)(nil),          // 141: farm.v1.Progress
-	(*FromWorker)(nil),        // 142: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 143: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 144: farm.v1.CheckpointReply
-	(*Use)(nil),               // 145: farm.v1.Use
-	(*Slots)(nil),             // 146: farm.v1.Slots
-	(*Hello)(nil),             // 147: farm.v1.Hello
-	(*Resources)(nil),         // 148: farm.v1.Resources
-	(*Usage)(nil),             // 149: farm.v1.Usage
-	(*LocateRequest)(nil),     // 150: farm.v1.LocateRequest
-	(*Location)(nil),          // 151: farm.v1.Location
-	(*Piece)(nil),             // 152: farm.v1.Piece
-	(*AttemptRef)(nil),        // 153: farm.v1.AttemptRef
-	(*Complete)(nil),          // 154: farm.v1.Complete
-	(*Condition)(nil),         // 155: farm.v1.Condition
-	(*Item)(nil),              // 156: farm.v1.Item
-	(*Manifest)(nil),          // 157: farm.v1.Manifest
-	(*Attachments)(nil),       // 158: farm.v1.Attachments
-	(*Executable)(nil),        // 159: farm.v1.Executable
-	(*OfferParts)(nil),        // 160: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 161: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 162: farm.v1.PutParts
-	(*PartsKept)(nil),         // 163: farm.v1.PartsKept
-	(*GetParts)(nil),          // 164: farm.v1.GetParts
-	(*PartsFound)(nil),        // 165: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 166: farm.v1.ToWorker
-	(*Instruction)(nil),       // 167: farm.v1.Instruction
-	(*Welcome)(nil),           // 168: farm.v1.Welcome
-	(*Assign)(nil),            // 169: farm.v1.Assign
-	(*StepPlace)(nil),         // 170: farm.v1.StepPlace
-	(*Dependency)(nil),        // 171: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 172: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 173: farm.v1.TimerChange
-	(*Misfit)(nil),            // 174: farm.v1.Misfit
-	(*Load)(nil),              // 175: farm.v1.Load
-	(*Shared)(nil),            // 176: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 177: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 178: farm.v1.Stamp
-	(*Access)(nil),            // 179: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 180: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 181: farm.v1.Commit
-	(*ReadVariables)(nil),     // 182: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 183: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 184: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 185: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 186: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 187: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 188: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 189: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 190: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 191: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 192: farm.v1.TrustReply
-	(*Security)(nil),          // 193: farm.v1.Security
-	(*Token)(nil),             // 194: farm.v1.Token
-	(*CreateToken)(nil),       // 195: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 196: farm.v1.ListTokens
-	(*TokenList)(nil),         // 197: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 198: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 199: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 200: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 201: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 202: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 203: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 204: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 205: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 206: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 207: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 208: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 209: farm.v1.BackupData
-	(*OpenStep)(nil),          // 210: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 211: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 212: farm.v1.GetStep
-	(*ListLoops)(nil),         // 213: farm.v1.ListLoops
-	(*Step)(nil),              // 214: farm.v1.Step
-	(*LoopList)(nil),          // 215: farm.v1.LoopList
-	nil,                       // 216: farm.v1.Work.ArgsEntry
-	nil,                       // 217: farm.v1.Work.FilesEntry
-	nil,                       // 218: farm.v1.Submit.ResourcesEntry
-	nil,                       // 219: farm.v1.JobSpec.FilesEntry
-	nil,                       // 220: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 221: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 222: farm.v1.Overview.TasksEntry
-	nil,                       // 223: farm.v1.TaskWork.FilesEntry
-	nil,                       // 224: farm.v1.Resources.CountedEntry
-	nil,                       // 225: farm.v1.Step.ObstaclesEntry
+	(*ReadObject)(nil),        // 27: farm.v1.ReadObject
+	(*ListMethods)(nil),       // 28: farm.v1.ListMethods
+	(*DeploymentList)(nil),    // 29: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 30: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 31: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 32: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 33: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 34: farm.v1.Unique
+	(*ListQueues)(nil),        // 35: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 36: farm.v1.SetQueue
+	(*Rate)(nil),              // 37: farm.v1.Rate
+	(*QueueList)(nil),         // 38: farm.v1.QueueList
+	(*Queue)(nil),             // 39: farm.v1.Queue
+	(*QueueKey)(nil),          // 40: farm.v1.QueueKey
+	(*Wait)(nil),              // 41: farm.v1.Wait
+	(*Cancel)(nil),            // 42: farm.v1.Cancel
+	(*Hear)(nil),              // 43: farm.v1.Hear
+	(*Detach)(nil),            // 44: farm.v1.Detach
+	(*GetTask)(nil),           // 45: farm.v1.GetTask
+	(*ListTasks)(nil),         // 46: farm.v1.ListTasks
+	(*GetKey)(nil),            // 47: farm.v1.GetKey
+	(*SetKey)(nil),            // 48: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 49: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 50: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 51: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 52: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 53: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 54: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 55: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 56: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 57: farm.v1.CheckCode
+	(*Findings)(nil),          // 58: farm.v1.Findings
+	(*Finding)(nil),           // 59: farm.v1.Finding
+	(*OpenJob)(nil),           // 60: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 61: farm.v1.JobSpec
+	(*Here)(nil),              // 62: farm.v1.Here
+	(*FileID)(nil),            // 63: farm.v1.FileID
+	(*SealJob)(nil),           // 64: farm.v1.SealJob
+	(*GetJob)(nil),            // 65: farm.v1.GetJob
+	(*LimitJob)(nil),          // 66: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 67: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 68: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 69: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 70: farm.v1.JobLimits
+	(*Receipt)(nil),           // 71: farm.v1.Receipt
+	(*ListJobs)(nil),          // 72: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 73: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 74: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 75: farm.v1.StopWorker
+	(*Task)(nil),              // 76: farm.v1.Task
+	(*AttemptLog)(nil),        // 77: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 78: farm.v1.TaskError
+	(*Outcome)(nil),           // 79: farm.v1.Outcome
+	(*SlowStep)(nil),          // 80: farm.v1.SlowStep
+	(*InputError)(nil),        // 81: farm.v1.InputError
+	(*FailureList)(nil),       // 82: farm.v1.FailureList
+	(*Failure)(nil),           // 83: farm.v1.Failure
+	(*TaskList)(nil),          // 84: farm.v1.TaskList
+	(*InputRange)(nil),        // 85: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 86: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 87: farm.v1.GetActivity
+	(*Activity)(nil),          // 88: farm.v1.Activity
+	(*CountCalls)(nil),        // 89: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 90: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 91: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 92: farm.v1.GetOverview
+	(*Overview)(nil),          // 93: farm.v1.Overview
+	(*QueueActivity)(nil),     // 94: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 95: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 96: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 97: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 98: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 99: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 100: farm.v1.GetWork
+	(*TaskWork)(nil),          // 101: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 102: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 103: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 104: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 105: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 106: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 107: farm.v1.Variable
+	(*NamespaceList)(nil),     // 108: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 109: farm.v1.Namespace
+	(*History)(nil),           // 110: farm.v1.History
+	(*Version)(nil),           // 111: farm.v1.Version
+	(*ListMessages)(nil),      // 112: farm.v1.ListMessages
+	(*MessageList)(nil),       // 113: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 114: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 115: farm.v1.Declaration
+	(*Job)(nil),               // 116: farm.v1.Job
+	(*JobWorker)(nil),         // 117: farm.v1.JobWorker
+	(*Straggler)(nil),         // 118: farm.v1.Straggler
+	(*JobWait)(nil),           // 119: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 120: farm.v1.RemoveJob
+	(*JobList)(nil),           // 121: farm.v1.JobList
+	(*Status)(nil),            // 122: farm.v1.Status
+	(*Retention)(nil),         // 123: farm.v1.Retention
+	(*QueueRetention)(nil),    // 124: farm.v1.QueueRetention
+	(*Problem)(nil),           // 125: farm.v1.Problem
+	(*LimitUsage)(nil),        // 126: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 127: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 128: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 129: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 130: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 131: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 132: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 133: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 134: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 135: farm.v1.TidyReply
+	(*Mark)(nil),              // 136: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 137: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 138: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 139: farm.v1.WatchRequest
+	(*Event)(nil),             // 140: farm.v1.Event
+	(*Output)(nil),            // 141: farm.v1.Output
+	(*Progress)(nil),          // 142: farm.v1.Progress
+	(*FromWorker)(nil),        // 143: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 144: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 145: farm.v1.CheckpointReply
+	(*Use)(nil),               // 146: farm.v1.Use
+	(*SlotShortage)(nil),      // 147: farm.v1.SlotShortage
+	(*Slots)(nil),             // 148: farm.v1.Slots
+	(*Hello)(nil),             // 149: farm.v1.Hello
+	(*Resources)(nil),         // 150: farm.v1.Resources
+	(*Usage)(nil),             // 151: farm.v1.Usage
+	(*LocateRequest)(nil),     // 152: farm.v1.LocateRequest
+	(*Location)(nil),          // 153: farm.v1.Location
+	(*Piece)(nil),             // 154: farm.v1.Piece
+	(*AttemptRef)(nil),        // 155: farm.v1.AttemptRef
+	(*Complete)(nil),          // 156: farm.v1.Complete
+	(*Condition)(nil),         // 157: farm.v1.Condition
+	(*Item)(nil),              // 158: farm.v1.Item
+	(*Manifest)(nil),          // 159: farm.v1.Manifest
+	(*Attachments)(nil),       // 160: farm.v1.Attachments
+	(*Executable)(nil),        // 161: farm.v1.Executable
+	(*OfferParts)(nil),        // 162: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 163: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 164: farm.v1.PutParts
+	(*PartsKept)(nil),         // 165: farm.v1.PartsKept
+	(*GetParts)(nil),          // 166: farm.v1.GetParts
+	(*PartsFound)(nil),        // 167: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 168: farm.v1.ToWorker
+	(*Instruction)(nil),       // 169: farm.v1.Instruction
+	(*Welcome)(nil),           // 170: farm.v1.Welcome
+	(*Assign)(nil),            // 171: farm.v1.Assign
+	(*StepPlace)(nil),         // 172: farm.v1.StepPlace
+	(*Dependency)(nil),        // 173: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 174: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 175: farm.v1.TimerChange
+	(*Misfit)(nil),            // 176: farm.v1.Misfit
+	(*Load)(nil),              // 177: farm.v1.Load
+	(*Shared)(nil),            // 178: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 179: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 180: farm.v1.Stamp
+	(*Access)(nil),            // 181: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 182: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 183: farm.v1.Commit
+	(*ReadVariables)(nil),     // 184: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 185: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 186: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 187: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 188: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 189: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 190: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 191: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 192: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 193: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 194: farm.v1.TrustReply
+	(*Security)(nil),          // 195: farm.v1.Security
+	(*Token)(nil),             // 196: farm.v1.Token
+	(*CreateToken)(nil),       // 197: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 198: farm.v1.ListTokens
+	(*TokenList)(nil),         // 199: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 200: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 201: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 202: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 203: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 204: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 205: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 206: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 207: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 208: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 209: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 210: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 211: farm.v1.BackupData
+	(*OpenStep)(nil),          // 212: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 213: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 214: farm.v1.GetStep
+	(*ListLoops)(nil),         // 215: farm.v1.ListLoops
+	(*Step)(nil),              // 216: farm.v1.Step
+	(*LoopList)(nil),          // 217: farm.v1.LoopList
+	nil,                       // 218: farm.v1.Work.ArgsEntry
+	nil,                       // 219: farm.v1.Work.FilesEntry
+	nil,                       // 220: farm.v1.Submit.ResourcesEntry
+	nil,                       // 221: farm.v1.JobSpec.FilesEntry
+	nil,                       // 222: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 223: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 224: farm.v1.Overview.TasksEntry
+	nil,                       // 225: farm.v1.TaskWork.FilesEntry
+	nil,                       // 226: farm.v1.Resources.CountedEntry
+	nil,                       // 227: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	8,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
 	13,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	40,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	41,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	44,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	45,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	85,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	91,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	96,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	99,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	101, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	86,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	88,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
-	43,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
-	42,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	105, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	111, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	210, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	211, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	212, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	213, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
-	46,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	47,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	48,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	49,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	50,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	51,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	52,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	53,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	54,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	55,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	182, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	181, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	56,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	59,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	63,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	64,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	66,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	65,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	119, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	70,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	71,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	67,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	68,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	72,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	34,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	35,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	41,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	42,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	45,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	46,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	86,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	92,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	97,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	100, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	102, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	87,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	89,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	44,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
+	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
+	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	212, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	213, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	214, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	215, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	50,  // 25: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	51,  // 26: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	52,  // 27: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	53,  // 28: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	184, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	183, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	65,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	67,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	66,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	120, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	71,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	72,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	68,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	69,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	73,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	35,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	36,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	14,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
 	15,  // 49: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
 	21,  // 50: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
 	22,  // 51: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	23,  // 52: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	24,  // 53: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	29,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
-	30,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
-	27,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
-	31,  // 57: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
-	32,  // 58: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	73,  // 59: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	74,  // 60: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	16,  // 61: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	195, // 62: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	196, // 63: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	198, // 64: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	200, // 65: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	199, // 66: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	201, // 67: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	204, // 68: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	205, // 69: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	206, // 70: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	207, // 71: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	126, // 72: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	9,   // 73: farm.v1.Reply.error:type_name -> farm.v1.Error
-	75,  // 74: farm.v1.Reply.task:type_name -> farm.v1.Task
-	83,  // 75: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	92,  // 76: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	97,  // 77: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	100, // 78: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	102, // 79: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	87,  // 80: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	89,  // 81: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	112, // 82: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	214, // 83: farm.v1.Reply.step:type_name -> farm.v1.Step
-	215, // 84: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	106, // 85: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	183, // 86: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	107, // 87: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	108, // 88: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	109, // 89: farm.v1.Reply.history:type_name -> farm.v1.History
-	57,  // 90: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	115, // 91: farm.v1.Reply.job:type_name -> farm.v1.Job
-	120, // 92: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	81,  // 93: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	70,  // 94: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	121, // 95: farm.v1.Reply.status:type_name -> farm.v1.Status
-	37,  // 96: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	19,  // 97: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	20,  // 98: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	25,  // 99: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	28,  // 100: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	136, // 101: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	17,  // 102: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	193, // 103: farm.v1.Reply.security:type_name -> farm.v1.Security
-	197, // 104: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	202, // 105: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 106: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 107: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	216, // 108: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	47,  // 109: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	217, // 110: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	84,  // 111: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	11,  // 112: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 113: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	10,  // 114: farm.v1.Submit.work:type_name -> farm.v1.Work
-	33,  // 115: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	218, // 116: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	158, // 117: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	18,  // 118: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	9,   // 119: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	13,  // 120: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	19,  // 121: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	19,  // 122: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	13,  // 123: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	25,  // 124: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	26,  // 125: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	25,  // 126: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	25,  // 127: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	29,  // 128: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	36,  // 129: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	36,  // 130: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	38,  // 131: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	36,  // 132: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	36,  // 133: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	39,  // 134: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	157, // 135: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	156, // 136: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	58,  // 137: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	60,  // 138: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	219, // 139: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	158, // 140: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	220, // 141: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	61,  // 142: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	62,  // 143: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	62,  // 144: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	77,  // 145: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	80,  // 146: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	80,  // 147: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	157, // 148: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	157, // 149: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	141, // 150: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	76,  // 151: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 152: farm.v1.Task.options:type_name -> farm.v1.Submit
-	157, // 153: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	221, // 154: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 155: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 156: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	79,  // 157: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	77,  // 158: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	149, // 159: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	77,  // 160: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	80,  // 161: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	80,  // 162: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	157, // 163: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 164: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	79,  // 165: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	77,  // 166: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	82,  // 167: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	77,  // 168: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	75,  // 169: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	84,  // 170: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	45,  // 171: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	75,  // 172: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	75,  // 173: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	75,  // 174: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	75,  // 175: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	90,  // 176: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	222, // 177: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	93,  // 178: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	94,  // 179: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	94,  // 180: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	94,  // 181: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	94,  // 182: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	94,  // 183: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	94,  // 184: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	94,  // 185: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	95,  // 186: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	94,  // 187: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	117, // 188: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	98,  // 189: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	149, // 190: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 191: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	223, // 192: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	158, // 193: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	103, // 194: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	104, // 195: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	157, // 196: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	108, // 197: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	113, // 198: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	114, // 199: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	156, // 200: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	110, // 201: farm.v1.History.versions:type_name -> farm.v1.Version
-	75,  // 202: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	60,  // 203: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	69,  // 204: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	118, // 205: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	117, // 206: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	116, // 207: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	115, // 208: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	127, // 209: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	136, // 210: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	38,  // 211: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	193, // 212: farm.v1.Status.security:type_name -> farm.v1.Security
-	124, // 213: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	122, // 214: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	123, // 215: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	135, // 216: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	185, // 217: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	125, // 218: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	128, // 219: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	148, // 220: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	148, // 221: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	137, // 222: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	140, // 223: farm.v1.Event.output:type_name -> farm.v1.Output
-	141, // 224: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	75,  // 225: farm.v1.Event.task:type_name -> farm.v1.Task
-	147, // 226: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	154, // 227: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	153, // 228: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	153, // 229: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	140, // 230: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	141, // 231: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	146, // 232: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	143, // 233: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	145, // 234: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	157, // 235: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 236: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	157, // 237: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	153, // 238: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	153, // 239: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	148, // 240: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	224, // 241: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 242: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	156, // 243: farm.v1.Complete.put:type_name -> farm.v1.Item
-	78,  // 244: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 245: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	173, // 246: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	174, // 247: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	179, // 248: farm.v1.Complete.access:type_name -> farm.v1.Access
-	155, // 249: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	157, // 250: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	149, // 251: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	157, // 252: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	157, // 253: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	159, // 254: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	157, // 255: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	157, // 256: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	157, // 257: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	157, // 258: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	157, // 259: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 260: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 261: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 262: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	167, // 263: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	168, // 264: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	169, // 265: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	153, // 266: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	153, // 267: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	153, // 268: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	153, // 269: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	144, // 270: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	168, // 271: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	60,  // 272: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	175, // 273: farm.v1.Assign.load:type_name -> farm.v1.Load
-	176, // 274: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	157, // 275: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	171, // 276: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	172, // 277: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	148, // 278: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	158, // 279: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	170, // 280: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	157, // 281: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	156, // 282: farm.v1.Load.items:type_name -> farm.v1.Item
-	177, // 283: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	153, // 284: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	178, // 285: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	156, // 286: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	178, // 287: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	180, // 288: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	47,  // 289: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	156, // 290: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	179, // 291: farm.v1.Commit.access:type_name -> farm.v1.Access
-	46,  // 292: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	178, // 293: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	178, // 294: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	184, // 295: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	106, // 296: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 297: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	185, // 298: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	185, // 299: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 300: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	194, // 301: farm.v1.Security.token:type_name -> farm.v1.Token
-	194, // 302: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	194, // 303: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	203, // 304: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 305: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 306: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	225, // 307: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	75,  // 308: farm.v1.Step.failed:type_name -> farm.v1.Task
-	214, // 309: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 310: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 311: farm.v1.Farm.One:input_type -> farm.v1.Call
-	138, // 312: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	208, // 313: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	142, // 314: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	150, // 315: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	152, // 316: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	160, // 317: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	162, // 318: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	164, // 319: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	129, // 320: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	164, // 321: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	131, // 322: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	133, // 323: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	186, // 324: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	187, // 325: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	189, // 326: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	188, // 327: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	191, // 328: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 329: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 330: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	139, // 331: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	209, // 332: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	166, // 333: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	151, // 334: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	152, // 335: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	161, // 336: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	163, // 337: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	165, // 338: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	130, // 339: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	165, // 340: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	132, // 341: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	134, // 342: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	127, // 343: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	190, // 344: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	190, // 345: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	190, // 346: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	192, // 347: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	329, // [329:348] is the sub-list for method output_type
-	310, // [310:329] is the sub-list for method input_type
-	310, // [310:310] is the sub-list for extension type_name
-	310, // [310:310] is the sub-list for extension extendee
-	0,   // [0:310] is the sub-list for field type_name
+	30,  // 54: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	31,  // 55: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	28,  // 56: farm.v1.Call.list_methods:type_name -> farm.v1.ListMethods
+	27,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
+	32,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	33,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	197, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	198, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	200, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	202, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	201, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	203, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	206, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	207, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	208, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	209, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	127, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	9,   // 74: farm.v1.Reply.error:type_name -> farm.v1.Error
+	76,  // 75: farm.v1.Reply.task:type_name -> farm.v1.Task
+	84,  // 76: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	93,  // 77: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	98,  // 78: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	101, // 79: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	103, // 80: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	88,  // 81: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	90,  // 82: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	113, // 83: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	216, // 84: farm.v1.Reply.step:type_name -> farm.v1.Step
+	217, // 85: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	107, // 86: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	185, // 87: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	108, // 88: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	109, // 89: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	110, // 90: farm.v1.Reply.history:type_name -> farm.v1.History
+	58,  // 91: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	116, // 92: farm.v1.Reply.job:type_name -> farm.v1.Job
+	121, // 93: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	82,  // 94: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	71,  // 95: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	122, // 96: farm.v1.Reply.status:type_name -> farm.v1.Status
+	38,  // 97: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	19,  // 98: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	20,  // 99: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	25,  // 100: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	29,  // 101: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	137, // 102: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	17,  // 103: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	195, // 104: farm.v1.Reply.security:type_name -> farm.v1.Security
+	199, // 105: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	204, // 106: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 107: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 108: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	218, // 109: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	48,  // 110: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	219, // 111: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	85,  // 112: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	11,  // 113: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 114: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	10,  // 115: farm.v1.Submit.work:type_name -> farm.v1.Work
+	34,  // 116: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	220, // 117: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	160, // 118: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	18,  // 119: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	9,   // 120: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	13,  // 121: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	19,  // 122: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	19,  // 123: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	13,  // 124: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	25,  // 125: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	26,  // 126: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	25,  // 127: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	25,  // 128: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	30,  // 129: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	37,  // 130: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	37,  // 131: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	39,  // 132: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	37,  // 133: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	37,  // 134: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	40,  // 135: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	159, // 136: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	158, // 137: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	59,  // 138: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	61,  // 139: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	221, // 140: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	160, // 141: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	222, // 142: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	62,  // 143: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	63,  // 144: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	63,  // 145: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	78,  // 146: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	81,  // 147: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	81,  // 148: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	159, // 149: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	159, // 150: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	142, // 151: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	77,  // 152: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 153: farm.v1.Task.options:type_name -> farm.v1.Submit
+	159, // 154: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	223, // 155: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 156: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 157: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	80,  // 158: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	78,  // 159: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	151, // 160: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	78,  // 161: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	81,  // 162: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	81,  // 163: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	159, // 164: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 165: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	80,  // 166: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	78,  // 167: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	83,  // 168: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	78,  // 169: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	76,  // 170: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	85,  // 171: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	46,  // 172: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	76,  // 173: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	76,  // 174: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	76,  // 175: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	76,  // 176: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	91,  // 177: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	224, // 178: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	94,  // 179: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	95,  // 180: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	95,  // 181: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	95,  // 182: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	95,  // 183: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	95,  // 184: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	95,  // 185: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	95,  // 186: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	96,  // 187: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	95,  // 188: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	118, // 189: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	99,  // 190: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	151, // 191: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 192: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	225, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	160, // 194: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	104, // 195: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	105, // 196: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	159, // 197: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	109, // 198: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	114, // 199: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	115, // 200: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	158, // 201: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
+	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	61,  // 204: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 205: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 206: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 207: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 208: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 209: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	128, // 210: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	137, // 211: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 212: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	195, // 213: farm.v1.Status.security:type_name -> farm.v1.Security
+	125, // 214: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 215: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 216: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	136, // 217: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	187, // 218: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 219: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	129, // 220: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	150, // 221: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	150, // 222: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	138, // 223: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	141, // 224: farm.v1.Event.output:type_name -> farm.v1.Output
+	142, // 225: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 226: farm.v1.Event.task:type_name -> farm.v1.Task
+	149, // 227: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	156, // 228: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	155, // 229: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	155, // 230: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	141, // 231: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	142, // 232: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	148, // 233: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	144, // 234: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	146, // 235: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	159, // 236: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 237: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	159, // 238: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	147, // 239: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	155, // 240: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	155, // 241: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	150, // 242: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	226, // 243: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 244: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	158, // 245: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 246: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 247: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	175, // 248: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	176, // 249: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	181, // 250: farm.v1.Complete.access:type_name -> farm.v1.Access
+	157, // 251: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	159, // 252: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	151, // 253: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	159, // 254: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	159, // 255: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	161, // 256: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	159, // 257: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	159, // 258: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	159, // 259: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	159, // 260: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	159, // 261: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 262: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 263: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 264: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	169, // 265: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	170, // 266: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	171, // 267: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	155, // 268: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	155, // 269: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	155, // 270: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	155, // 271: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	145, // 272: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	170, // 273: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	61,  // 274: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	177, // 275: farm.v1.Assign.load:type_name -> farm.v1.Load
+	178, // 276: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	159, // 277: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	173, // 278: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	174, // 279: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	150, // 280: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	160, // 281: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	172, // 282: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	159, // 283: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	158, // 284: farm.v1.Load.items:type_name -> farm.v1.Item
+	179, // 285: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	155, // 286: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	180, // 287: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	158, // 288: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	180, // 289: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	182, // 290: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 291: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	158, // 292: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	181, // 293: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 294: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	180, // 295: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	180, // 296: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	186, // 297: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 298: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 299: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	187, // 300: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	187, // 301: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 302: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	196, // 303: farm.v1.Security.token:type_name -> farm.v1.Token
+	196, // 304: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	196, // 305: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	205, // 306: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 307: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 308: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	227, // 309: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 310: farm.v1.Step.failed:type_name -> farm.v1.Task
+	216, // 311: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 312: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 313: farm.v1.Farm.One:input_type -> farm.v1.Call
+	139, // 314: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	210, // 315: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	143, // 316: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	152, // 317: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	154, // 318: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	162, // 319: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	164, // 320: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	166, // 321: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	130, // 322: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	166, // 323: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	132, // 324: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	134, // 325: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	188, // 326: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	189, // 327: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	191, // 328: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	190, // 329: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	193, // 330: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 331: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 332: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	140, // 333: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	211, // 334: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	168, // 335: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	153, // 336: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	154, // 337: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	163, // 338: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	165, // 339: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	167, // 340: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	131, // 341: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	167, // 342: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	133, // 343: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	135, // 344: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	128, // 345: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	192, // 346: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	192, // 347: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	192, // 348: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	194, // 349: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	331, // [331:350] is the sub-list for method output_type
+	312, // [312:331] is the sub-list for method input_type
+	312, // [312:312] is the sub-list for extension type_name
+	312, // [312:312] is the sub-list for extension extendee
+	0,   // [0:312] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -21693,6 +21998,7 @@ func file_farm_proto_init() {
 		(*Call_Deploy)(nil),
 		(*Call_ListDeployments)(nil),
 		(*Call_ListMethods)(nil),
+		(*Call_ReadObject)(nil),
 		(*Call_GetDeployment)(nil),
 		(*Call_RemoveDeployment)(nil),
 		(*Call_DrainWorker)(nil),
@@ -21744,18 +22050,18 @@ func file_farm_proto_init() {
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[30].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[33].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[60].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[110].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[134].OneofWrappers = []any{
+	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[34].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[57].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[111].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[135].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[162].OneofWrappers = []any{
+	file_farm_proto_msgTypes[164].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -21766,15 +22072,16 @@ func file_farm_proto_init() {
 		(*Instruction_Patience)(nil),
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
+		(*Instruction_EndRead)(nil),
 	}
-	file_farm_proto_msgTypes[181].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[183].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   221,
+			NumMessages:   223,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -36,6 +36,8 @@ type Farm struct {
 	waiting []*delivery          // by their start, and then as they were sent
 	usedIDs map[string]*delivery // of all messages so far
 	periods map[string]time.Time // ends of the unique keys with a period
+
+	readable map[string]bool // the methods that have passed checkMark
 }
 
 // New returns a farm without objects. The receivers are values such as &Order{}, of which only the types count. Messages to
@@ -43,7 +45,7 @@ type Farm struct {
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
 	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
-		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}}
+		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}, readable: map[string]bool{}}
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
@@ -85,14 +87,21 @@ func (f *Farm) Call(namespace string, method any, args ...any) (result any, err 
 // newCall returns the call of a client.
 func (f *Farm) newCall(namespace string, method any, args []any) *delivery {
 	f.t.Helper()
+	name := f.checkCall(namespace, method)
+	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
+	return &delivery{Message: Message{Task: task, Arguments: args}}
+}
+
+// checkCall returns the name of a method, and fails the test unless a client could call it.
+func (f *Farm) checkCall(namespace string, method any) string {
+	f.t.Helper()
 	name, err := host.NameOf(method)
 	f.must(err)
 	f.must(checkNamespace(namespace))
 	if f.structOf(name) == nil {
 		f.t.Fatalf("farmtest: give New the receiver of %s", name)
 	}
-	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
-	return &delivery{Message: Message{Task: task, Arguments: args}}
+	return name
 }
 
 // Pause holds back the messages, replies and timers for a namespace, like a slow worker. Their deadlines still pass.

@@ -209,6 +209,8 @@ type Complete struct {
 	Access *Access
 	// Parts divide the task if the attempt does not succeed, see job_divide.go.
 	Parts []Part
+	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9, see job_yield.go.
+	Yield *Yield
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.

@@ -14,6 +14,7 @@ import "farm/internal/wire"
 const (
 	extAwaited    = 1  // Submit.Awaited
 	extUnreported = 2  // Submit.Unreported
+	extYield      = 9  // Complete.Yield
 	extStep       = 10 // Submit.Step
 	extVote       = 11 // Complete.VotesToStop
 	extNewest     = extVote
@@ -121,13 +122,23 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 
 func (c *Complete) appendExtension(b []byte) []byte {
 	w := extensionWriter{out: b}
+	if c.Yield != nil {
+		w.put(extYield, c.Yield.append(nil))
+	}
 	if c.VotesToStop {
 		w.put(extVote, nil)
 	}
 	return w.out
 }
 
-func (c *Complete) setExtension(tag uint64, _ *wire.Reader) bool {
-	c.VotesToStop = tag == extVote
-	return c.VotesToStop
+func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
+	switch tag {
+	case extYield:
+		c.Yield = readYield(value)
+	case extVote:
+		c.VotesToStop = true
+	default:
+		return false
+	}
+	return true
 }

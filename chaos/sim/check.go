@@ -445,6 +445,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 		c.followSharedReport(k, x, b)
 	} else if x.Status == scheduler.Success {
 		c.addChildren(c.tasks[x.Task])
+		c.followBatch(k, x)
 	} else if x.Status == scheduler.Failure {
 		c.addFailure(c.tasks[x.Task])
 	} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {

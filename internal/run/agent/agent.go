@@ -100,6 +100,8 @@ type Agent struct {
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 	ticker    ticker
 	absence   absence
+
+	awaitsSlowRead bool // a timer will call passSlowReads
 }
 
 // New returns an agent without executors. It does nothing before Run.
@@ -217,6 +219,7 @@ func (g *Agent) tick(now time.Time) {
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.returnPooled(now)
+	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	g.Dispatch()
 	g.mu.Unlock()
 	for _, s := range g.services {

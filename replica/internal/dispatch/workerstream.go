@@ -22,6 +22,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/logtypes"
+	"farm/replica/internal/reads"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -60,6 +61,7 @@ func (d *Dispatcher) Attach(g streams.Worker) error {
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
+	d.Reads.Disconnect(x.reader)
 	d.noteHangUp(g.Context(), x, hello)
 	d.streamBroke(x)
 	if errors.Is(context.Cause(ctx), leases.ErrStopped) {
@@ -142,6 +144,7 @@ type session struct {
 	d      *Dispatcher
 	token  string // token of a worker that is no node, or empty
 	cancel context.CancelCauseFunc
+	reader *reads.Worker
 
 	lastWholeMessage time.Time   // when the newest message arrived; the dispatcher's mu protects it
 	handling         atomic.Bool // the leader handles a message, and reads no further one
@@ -169,6 +172,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	x.lastWholeMessage = time.Now()
 	x.RecordMessage(m, x.lastWholeMessage)
 	d.mu.Unlock()
+	m.Completes = d.Reads.TakeReports(x.reader, m.Completes)
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
 		d.hub.AddOutput(o)
@@ -254,7 +258,7 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 func oversizedReport(c *scheduler.Complete) *scheduler.Complete {
 	task := c.Task[:min(len(c.Task), store.MaxEntry/2)] // no task has such a long ID, so the report is stale
 	return &scheduler.Complete{Task: task, Attempt: c.Attempt, Worker: c.Worker, Incarnation: c.Incarnation, Epoch: c.Epoch, BaseVersion: c.BaseVersion,
-		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts}
+		Status: scheduler.Permanent, Cause: fmt.Sprintf("limit: the report of the attempt has more than %d bytes", store.MaxEntry), Duration: c.Duration, Parts: c.Parts, Yield: c.Yield}
 }
 
 // endIfFailed ends the stream if a command of the worker may not have reached the log, so that the
@@ -305,6 +309,7 @@ func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 		defer d.mu.Unlock()
 		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
 			d.withdrawn.Add(uint64(x.RevokedAtStart()))
+			x.reader = d.Reads.Connect(h, x.Push)
 		}
 	})
 	return x, err

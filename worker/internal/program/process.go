@@ -45,6 +45,7 @@ type process struct {
 	meter   *subprocess.Meter
 
 	ready       bool              // it has sent its first frame
+	canYield    bool              // its runtime knows Request.YieldAfter
 	death       *subprocess.Death // nil while it lives
 	killed      bool              // a signal that the worker has not sent has ended it
 	killsBefore uint64            // result of confine.MemoryKills at its start
@@ -59,7 +60,7 @@ type process struct {
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config
-	isOneOfMany bool                  // it has started in a slot of its deployment, and can have no child that writes while it rests
+	isOneOfMany bool                  // it calls methods, and can have no child that writes while it rests
 	stopWatch   func()                // nil while it does not
 	hiddenAt    time.Time             // when watch has last measured the deleted files
 	exceeded    atomic.Pointer[error] // the program has written too much, and was killed
@@ -70,7 +71,7 @@ type process struct {
 	idleSince  time.Time
 	inOwnSlot  bool          // its last call had a slot of its deployment
 	sample     sandbox.Usage // the last one
-	sampleRest procfs.Rest
+	sampleCalm procfs.Calm
 }
 
 // start starts the child of a process that has its executable and its folder.
@@ -88,7 +89,7 @@ func (x *execution) start(p *process) (err error) {
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
 		ExactReplies: true, ReadsWhole: true, Memory: x.memory}
-	p.isOneOfMany = x.attempt.Pooled && x.cfg.Plain == nil
+	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -157,9 +158,9 @@ func (p *process) watch() {
 	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
 		exceeded(err)
 	}
-	var rest procfs.Rest
-	rests := func() bool { return p.isOneOfMany && rest.Lasts(p.meter.CPU()) }
-	p.stopWatch = p.folder.WatchUnless(rests, p.child.HiddenBytes, exceeded)
+	var calm procfs.Calm
+	isCalm := func() bool { return p.isOneOfMany && calm.Lasts(p.meter.CPU()) }
+	p.stopWatch = p.folder.WatchUnless(isCalm, p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
 		p.hiddenAt = time.Now()
 		if p.fileBytes > 0 && p.child.HiddenBytes() > p.fileBytes {
@@ -188,7 +189,10 @@ func (p *process) rest() bool {
 
 // Sample implements runner.Process.
 func (p *process) Sample() (cpu time.Duration, memory int64) {
-	if !p.isOneOfMany || !p.sampleRest.Lasts(p.meter.CPU()) {
+	if p.isOneOfMany {
+		p.sample.CPU = p.meter.CPU() // it shows when a waiting call wakes up
+	}
+	if !p.isOneOfMany || !p.sampleCalm.Lasts(p.sample.CPU) {
 		p.sample = p.child.Usage()
 	}
 	return p.sample.CPU, p.sample.Memory

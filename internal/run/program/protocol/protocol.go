@@ -11,6 +11,7 @@ package protocol
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
@@ -18,7 +19,7 @@ import (
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// and then another true if it knows Method.Object.
+// then another true if it knows Method.Object, and a third if it knows Request.YieldAfter.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -162,6 +163,9 @@ type Request struct {
 	Folder  FolderState
 	Method  *Method     // nil unless the task has a namespace
 	Place   round.Place // only with Method; see round.Pipe for its group
+
+	// YieldAfter is the time after which the process starts no further input; 0: it runs all.
+	YieldAfter time.Duration
 }
 
 // Append appends the body of the frame.
@@ -181,8 +185,14 @@ func (r *Request) Append(b []byte) []byte {
 	if r.Place.Round > 0 {
 		b = r.Place.Append(append(b, placeMark))
 	}
-	return b
+	if r.YieldAfter > 0 {
+		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
+	}
+	return r.Method.appendRead(b)
 }
+
+// yieldMark begins Request.YieldAfter.
+const yieldMark = 12
 
 // placeMark begins the place of a method in its step. An earlier program ignores it.
 const placeMark = 9
@@ -239,6 +249,12 @@ func ReadRequest(body []byte) (*Request, error) {
 	if skipMark(in, placeMark) {
 		r.Place = round.Read(in)
 	}
+	if skipMark(in, yieldMark) {
+		r.YieldAfter = time.Duration(in.Int())
+	}
+	if r.Method != nil {
+		r.Method.Read = skipMark(in, readMark)
+	}
 	return r, in.Err()
 }
 
@@ -250,8 +266,8 @@ type Result struct {
 	Error   string
 }
 
-// Response has the results of the first inputs of a request. If there are further inputs, Spent is set, and the
-// worker gives them to another process.
+// Response has the results of the first inputs of a request. If there are further inputs, the process has
+// yielded, or Spent is set and the worker gives them to another process.
 type Response struct {
 	Number    uint64 // as in the request
 	Refusal   string // reason why the program cannot run the request at all
