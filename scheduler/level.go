@@ -306,6 +306,8 @@ const (
 	// describedConflicts is the level from which the conflict of a subtask's ID names the state of the
 	// existing task.
 	describedConflicts = 9
+	// broadcasts is the level from which a report can have maxBroadcast submissions. See task_children.go.
+	broadcasts = 9
 	// servedCallers is the level from which waiting callers take turns with timers and messages. See deployment_turns.go.
 	servedCallers = 9
 	// uniqueSchedules is the level from which a schedule measures the period of its unique key between its own times, and
@@ -326,6 +328,13 @@ const (
 	reportedRequests = 9
 	// sparedTimers is the level from which a refusal for lack of memory does not advise cancelling timers. See memory.go.
 	sparedTimers = 9
+	// recordedSteps is the level from which steps have records, and the farm can repeat them. See steps.go.
+	recordedSteps = 9
+	// ownStocks is the level from which each deployment has its own backlog, stocks have their own
+	// limit, and free memory ends a wait for it. See memory_backlog.go and memory_wait.go.
+	ownStocks = 9
+	// weighedChanges is the level from which portions count the bytes of namespaces. See portion_bytes.go.
+	weighedChanges = 9
 )
 
 // RaiseLevel raises the feature level.
@@ -363,6 +372,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if before < servedCallers && s.Level >= servedCallers {
 		s.beginSides()
+	}
+	if before < ownStocks && s.Level >= ownStocks {
+		s.memory.backlogs.splitByDeployment(s.live.where((*TaskRecord).callsMethod))
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()

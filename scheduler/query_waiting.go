@@ -21,10 +21,14 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.describeBlocked(t)
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
+	case t.isWithheld():
+		return s.describeWithheld(t)
 	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
+	case t.inBackoff(s.due()) && t.hasMemoryWait():
+		return awaitedMemory
 	case t.inBackoff(s.due()):
 		return "its next attempt, after a failure"
 	case t.NotBefore > s.due():

@@ -40,6 +40,7 @@ type Result struct {
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
 	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
+	// With Missing it means that a report lacks no chunk, but must come again in a later log entry.
 	Passing bool
 	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
 	JobStopped bool
@@ -82,10 +83,12 @@ func (s *State) Advance(now int64) {
 	s.rest.avoids = false
 	s.offerTurns()
 	s.rest.lag += max(now-s.Clock, 0) // until startDelayed has caught up
+	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
 	s.redateMore()
 	s.startDelayed()
+	s.endMemoryWaits(previous)
 	if s.placement.Expire() {
 		s.reviewPlaces()
 	}
@@ -104,6 +107,7 @@ func (s *State) Advance(now int64) {
 	s.blobs.files.expireSpares(s.Clock, s.full != "")
 	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
+	s.wakeSteps()
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
@@ -135,6 +139,9 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.health.nextReview(); due != 0 {
 		next(due)
 	}
+	if due := s.nextMemoryReview(); due != 0 {
+		next(due)
+	}
 	if len(s.health.rests) > 0 {
 		next(s.health.rests[0].until)
 	}
@@ -147,6 +154,7 @@ func (s *State) NextDeadline() (at int64) {
 	if spares := s.blobs.files.spares; len(spares) > 0 {
 		next(spares[0].until)
 	}
+	s.steps.eachDeadline(next)
 	if len(s.folding) > 0 || len(s.removals) > 0 || s.rest.remains() {
 		next(s.Clock)
 	}
@@ -202,6 +210,10 @@ func (s *State) Step(c Command) Result {
 		r = s.workers.drain(c)
 	case *WorkerSlots:
 		r = s.workers.setSlots(c)
+	case *OpenStep:
+		r = s.openStep(c)
+	case *ChangeStep:
+		r = s.changeStep(c)
 	case *OpenJob:
 		r = s.openJob(c)
 	case *SealJob:

@@ -133,7 +133,7 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 	if size > MaxChangeBytes || total > maxTransactionBytes {
 		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, maxTransactionBytes, MaxChangeBytes)
 	}
-	return Result{Code: OK}
+	return s.fitsOneEntry(a)
 }
 
 func malformedTransaction() Result { return refuse(Invalid, "the transaction is malformed") }
@@ -184,7 +184,7 @@ func (s *State) applyWrites(t *TaskRecord, a *Access) {
 			s.remarkOnRemoval(t, w.Namespace)
 		}
 		if !w.Delta.Empty() {
-			s.change(s.namespaces.open(w.Namespace, s.Clock), t.ID, &w.Delta)
+			s.change(s.namespaces.open(w.Namespace, s.Clock), t, &w.Delta)
 		}
 	}
 	t.addImports(a)

@@ -47,7 +47,10 @@ type checker struct {
 	health          map[string]*expectedHealth // by worker
 	rests           map[workerJob]*expectedRest
 	reports         int // accepted reports from the level SickWorkers on
+	entryBytes      int // that the present entry has changed
+	idleSeconds     int // in which memory was free, and no wait for it has ended
 	expectedObjects
+	expectedSteps
 }
 
 // attemptID identifies an attempt on a worker.
@@ -77,6 +80,8 @@ type expectedTask struct {
 	started   bool       // the task has been assigned since its submission or retry
 	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
+	discarded uint32     // its last attempt that farm has discarded for lack of memory
+	joinsLate bool       // a later entry may have given it its position
 	needs     []string
 	requires  scheduler.Requirements
 	unique    *scheduler.UniqueKey
@@ -87,6 +92,7 @@ type expectedTask struct {
 	expectedSetbacks
 	expectedRace
 	expectedHearing
+	step   *expectedStep // nil unless it is a cell or message
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
@@ -131,8 +137,9 @@ func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
 		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}, expectedObjects: newExpectedObjects()}
+	c.expectedSteps = newExpectedSteps()
 	var err error
-	if c.state, err = scheduler.Load(c.records); err != nil {
+	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
 		panic(err)
 	}
 	return c
@@ -192,7 +199,12 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.results, c.effects = c.results[:0], c.effects[:0]
 	c.checkPatience() // before the entry too, because it may end a wait that was too long
-	c.state.Advance(now)
+	portion := portionOf(c.state.Memory())
+	var restarted *reloadedState
+	if c.w.plan.steps && index%reloadEvery == 0 {
+		restarted = c.reloaded()
+	}
+	c.advance(now)
 	c.clock = max(c.clock, now)
 	if got := c.state.Now(); got != c.clock {
 		c.w.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
@@ -204,9 +216,11 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
 		r := c.state.Step(sent)
+		portion = max(portion, portionOf(c.state.Memory()))
 		c.results = appendResult(c.results, &r)
 		c.followOperator(cmd, r)
 		c.checkStep(cmd, r, before)
+		c.followStepCommand(cmd, r)
 		if x, ok := cmd.(*scheduler.Submit); ok && r.Code == scheduler.OK {
 			c.followClient(x, isFront)
 		}
@@ -220,6 +234,10 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	if c.w.operator != nil {
 		c.w.operator.index.Applied(c.state)
+	}
+	c.checkEntryBytes(len(data), len(cmds), portion)
+	if restarted != nil {
+		c.compareReloaded(restarted, cmds)
 	}
 	c.checkBusySlots()
 	c.checkFreeSlots()
@@ -283,6 +301,10 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += " " + x.Name
 	case *scheduler.RaiseLevel:
 		text += fmt.Sprint(" ", x.Level)
+	case *scheduler.OpenStep:
+		text += fmt.Sprintf(" %s in %v, %d rounds, resume %t", x.ID, x.Group, x.Rounds, x.Resume)
+	case *scheduler.ChangeStep:
+		text += fmt.Sprintf(" %s: %d", x.ID, x.Change)
 	case *scheduler.SetShift:
 		text += fmt.Sprint(" ", time.Duration(x.Shift))
 	}
@@ -304,6 +326,7 @@ func (c *checker) enqueueDue() {
 		return int(c.state.Task(a.id).Submitted - c.state.Task(b.id).Submitted)
 	})
 	for i, k := range due {
+		k.joinsLate = k.joinsLate || c.hasPendingChanges()
 		if i > 0 && due[i-1].due == k.due {
 			k.position = c.lastPosition // tasks with the same time may start in any order
 			continue
@@ -319,12 +342,14 @@ type priorState struct {
 	losses    map[string]uint32 // number of losses of each of their tasks
 	followers map[string]bool   // whether each of these tasks is behind another one in its namespace
 	slots     uint32
+	percent   uint64 // usage of the account of memory
 	failed    uint32 // failures of the task that the command completes
 	valid     bool   // the command completes the current attempt, based on the committed version
 	outdated  bool   // the command has read a namespace that has changed since
 }
 
 func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
+	b.percent = percentOf(c.state.Memory())
 	hold := func(worker string) {
 		b.losses, b.followers = map[string]uint32{}, map[string]bool{}
 		if w := c.state.Worker(worker); w != nil {
@@ -364,6 +389,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 	ok := r.Code == scheduler.OK
 	switch x := cmd.(type) {
 	case *scheduler.Submit:
+		c.checkAdmission(x, r, b.percent)
 		if ok {
 			c.addSubmitted(x)
 		}
@@ -373,29 +399,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.queues.set(x)
 		}
 	case *scheduler.Complete:
-		if ok && b.valid {
-			if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
-				return
-			}
-			c.checkAdvanceReport(c.tasks[x.Task], x)
-			c.followMethod(c.tasks[x.Task], x)
-			c.followHealth(c.tasks[x.Task], x, b.failed)
-			c.followRest(c.tasks[x.Task], x, b.failed)
-		}
-		if !ok {
-			c.w.stats.Refused++
-		} else if !b.valid {
-			c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
-		} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
-			c.followSharedReport(k, x, b)
-		} else if x.Status == scheduler.Success {
-			c.addChildren(c.tasks[x.Task])
-			c.followBatch(k, x)
-		} else if x.Status == scheduler.Failure {
-			c.addFailure(c.tasks[x.Task])
-		} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
-			c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
-		}
+		c.checkReport(x, ok, b)
 	case *scheduler.WorkerUp:
 		c.checkReturn(x, r)
 		if ok {
@@ -416,6 +420,36 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.followCheckpoint(cmd)
 			c.followCommand(cmd, b)
 		}
+	}
+}
+
+// checkReport checks the result of a report. ok means that farm has accepted it.
+func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
+	if ok && b.valid {
+		if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
+			return
+		}
+		c.checkAdvanceReport(c.tasks[x.Task], x)
+		if c.followDiscarded(x, b) {
+			return
+		}
+		c.followMethod(c.tasks[x.Task], x)
+		c.followHealth(c.tasks[x.Task], x, b.failed)
+		c.followRest(c.tasks[x.Task], x, b.failed)
+	}
+	if !ok {
+		c.w.stats.Refused++
+	} else if !b.valid {
+		c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
+	} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
+		c.followSharedReport(k, x, b)
+	} else if x.Status == scheduler.Success {
+		c.addChildren(c.tasks[x.Task])
+		c.followBatch(k, x)
+	} else if x.Status == scheduler.Failure {
+		c.addFailure(c.tasks[x.Task])
+	} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
+		c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
 	}
 }
 
@@ -579,7 +613,11 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 
 // addChildren adds the tasks that a successful task submitted.
 func (c *checker) addChildren(k *expectedTask) {
-	if !slices.Contains([]string{opSpawn, opSend, opTick}, k.work.op) || k.fold != "" {
+	if k.step != nil {
+		c.addStepMessages(k)
+		return
+	}
+	if !slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, k.work.op) || k.fold != "" {
 		return
 	}
 	list := children(k.work.op, k.id, k.job)
@@ -636,6 +674,7 @@ func (c *checker) addTask(k *expectedTask) {
 // followEffects updates the checker with the effects of a step.
 func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effects []scheduler.Effect) {
 	c.checkRevoked(effects)
+	c.findStepTasks()
 	stale := false
 	if _, complete := cmd.(*scheduler.Complete); complete {
 		stale = r.Code != scheduler.OK
@@ -671,6 +710,7 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 		c.compareNamespace(x.task, x.namespace)
 	}
 	c.changes = c.changes[:0]
+	c.checkSteps()
 }
 
 // checkDuplicate checks that the task named by a duplicate submission exists.
@@ -768,13 +808,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
-	if t.State == scheduler.Succeeded {
-		c.applySuccess(k)
-		c.followObjectChange(k, t)
-	}
-	if k.call != nil {
-		c.callEnded(k, t)
-	}
+	c.followEnd(k, t)
 	j := c.jobs[k.job]
 	if j != nil {
 		j.noteFailure(k)
@@ -791,6 +825,23 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		c.addFold(j, k)
 	}
 	c.releaseDependents(k)
+}
+
+// followEnd updates the namespaces, the object and the step of a task that became final.
+func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
+	switch {
+	case c.undoes[k.id] != nil:
+		c.restoreEnded(k)
+	case t.State == scheduler.Succeeded:
+		c.applySuccess(k)
+		c.followObjectChange(k, t)
+	}
+	if k.call != nil {
+		c.callEnded(k, t)
+	}
+	if k.step != nil {
+		c.stepTaskEnded(k)
+	}
 }
 
 // addFold adds the task that folds the result of k.
@@ -842,7 +893,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	d := c.namespace(k.namespace)
 	c.noteStranded()
-	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded {
+	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
 	d.lastPosition = max(d.lastPosition, k.position)
@@ -850,7 +901,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	version, money := d.version(), moneyIn(d.items)
-	kind := k.kind
+	kind, before := k.kind, d.items
 	if k.work.op == opClose {
 		kind = scheduler.Drop
 	}
@@ -882,6 +933,9 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money // drops, restores and forks
 	c.followChange(k, k.namespace, version)
+	if c.version(k.namespace) != version {
+		c.addLayer(k, before)
+	}
 }
 
 // compareNamespace compares a namespace with its expected content.
@@ -932,7 +986,8 @@ func (c *checker) checkAnswer(cmd scheduler.Command, r scheduler.Result) {
 	if !ok || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 		return
 	}
-	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil {
+	isUndone := x.Step != "" && c.steps[x.Step].undone
+	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil && !isUndone {
 		c.w.fail("durable", "task %s was acknowledged, but is not in the log", x.ID)
 	}
 }
@@ -977,9 +1032,9 @@ func (c *checker) compareHash(who string, index uint64, sum string) {
 
 // ---- the end of a history ----
 
-// allEnded reports whether all tasks and jobs have ended and no schedule is active.
+// allEnded reports whether all tasks, jobs and loops have ended and no schedule is active.
 func (c *checker) allEnded() bool {
-	if c.unfinishedTasks > 0 || c.hasActiveSchedule() {
+	if c.unfinishedTasks > 0 || c.hasActiveSchedule() || slices.ContainsFunc(c.allSteps, (*expectedStep).expectsMore) {
 		return false
 	}
 	for _, j := range c.jobs {
@@ -1000,9 +1055,11 @@ func (c *checker) cleanUp() {
 		}
 	}
 	c.resumeQueues()
+	c.enlargeFullFarm()
 	c.pauseSchedules()
 	c.changeAwaited()
 	c.removeParkedRequests()
+	c.completeSteps()
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {
@@ -1031,6 +1088,11 @@ func (c *checker) unfinished() string {
 			out = append(out, "job "+id+" is open")
 		}
 	}
+	for _, x := range c.allSteps {
+		if x.expectsMore() {
+			out = append(out, fmt.Sprintf("step %s is %+v", x.id, c.state.StepInfo(x.id, nil)))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.w.calls)) {
 		if !c.w.calls[name].answered {
 			out = append(out, "a client waits for: "+name)
@@ -1053,6 +1115,9 @@ func (c *checker) unfinished() string {
 func (c *checker) compareNodes() {
 	c.checkChunks()
 	c.checkRemovals()
+	if c.w.plan.steps {
+		c.checkRemains()
+	}
 	for _, n := range c.w.nodes {
 		n.machine.View(func(s *scheduler.State) {
 			c.compareDeployments(s)

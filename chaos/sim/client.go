@@ -40,6 +40,10 @@ func (w *world) inject(e *Event) {
 		})
 	case doDeploy, doRollback, doUndeploy, doToken, doCall, doOperate:
 		w.injectForObjects(e)
+	case doMemory, doShrink, doMail, doModel, doTrials:
+		w.injectForMemory(e)
+	case doStep, doCell, doChange, doMeddle:
+		w.injectForSteps(e)
 	case doSchedule:
 		w.request("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick

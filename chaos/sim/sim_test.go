@@ -34,7 +34,7 @@ func TestSearch(t *testing.T) {
 		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}
-	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested, s.Seconds, s.Overtaken) == 0 {
+	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested, s.Seconds, s.Overtaken, s.RarestOfMemory()) == 0 {
 		t.Errorf("the histories lack some rare kind of event: %+v", s)
 	}
 }
@@ -50,6 +50,21 @@ func TestSearchObjects(t *testing.T) {
 		t.Fail()
 	}
 	if s := f.Stats; !testing.Short() && min(s.RarestOfObjects(), s.Retried, s.Crashes) == 0 {
+		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
+	}
+}
+
+// TestSearchSteps is like TestSearch for farms that run steps and loops.
+func TestSearchSteps(t *testing.T) {
+	t.Logf("seed %d", *seed)
+	f := sim.Search{Seed: *seed, Steps: true, Limit: cmp.Or(*histories, seeds.Count(3, 20)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	var b strings.Builder
+	f.Report(&b)
+	t.Log(b.String())
+	if f.Failed != nil {
+		t.Fail()
+	}
+	if s := f.Stats; !testing.Short() && min(s.RarestOfSteps(), s.Retried, s.Crashes) == 0 {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}
 }
@@ -84,6 +99,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 		p := sim.Draw(s)
 		if s%3 == 2 {
 			p = sim.DrawObjects(s)
+		}
+		if s%6 == 3 {
+			p = sim.DrawSteps(s)
 		}
 		first := sim.Run(p, false)
 		again, err := sim.Parse(p.String())

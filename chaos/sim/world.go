@@ -67,6 +67,14 @@ type EventCounts struct {
 	unwanted  int // named timers and replies that their object has ended
 	guarded   int // retries of calls that farm had to refuse
 	advised   int // pieces of advice that the operator has followed
+
+	crowdedOut int // submissions that a full farm has refused
+	discarded  int // attempts that had to wait for memory
+	divided    int // entries that have left pending changes
+
+	rounds   int // of loops
+	repaired int // failed tasks that a resumption has run again
+	restored int // members in which a step was undone
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -105,6 +113,12 @@ func (s *EventCounts) add(o EventCounts) {
 	s.unwanted += o.unwanted
 	s.guarded += o.guarded
 	s.advised += o.advised
+	s.crowdedOut += o.crowdedOut
+	s.discarded += o.discarded
+	s.divided += o.divided
+	s.rounds += o.rounds
+	s.repaired += o.repaired
+	s.restored += o.restored
 	s.Snapshots += o.Snapshots
 }
 
@@ -167,6 +181,7 @@ type world struct {
 	chunks     map[chunk.Hash][]byte // chunks of all large results
 	chunksLost map[string]bool       // reports whose chunks were lost once
 	openCalls  int                   // calls without an answer
+	sent       int                   // requests of send
 	checker    *checker
 	operator   *operator // nil while nobody follows advice
 

@@ -20,14 +20,14 @@ func (c choice) has(test string) bool {
 // sizes, long waits, and further builds of farm or of the standard library.
 var gateChoices = map[string]choice{
 	"farm/bench":          {only: []string{"TestInitializationIsCheap"}},
-	"farm/chaos":          {except: []string{"TestHostileCells"}},
+	"farm/chaos":          {except: []string{"TestHostileCells", "TestLoopsOfALargeGroup"}},
 	"farm/chaos/features": {except: []string{"TestClocksRecover"}},
 	"farm/chaos/moved":    {only: []string{"TestLostWorkerChangesNothing", "TestTasksSubmitTasks"}},
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestExamplesOfVerbs", "TestNodeNamesLimits",
+		"TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
 	}},
@@ -36,10 +36,10 @@ var gateChoices = map[string]choice{
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
-		"TestSourcesInAMixedFarm",
+		"TestSourcesInAMixedFarm", "TestStepRecordsAcrossAnUpgrade",
 		"TestStoredReplies", "TestStoredRepliesInABackup",
 	}},
-	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken", "TestShownCommandsWork"}},
+	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestRightsOfTheToken", "TestShownCommandsWork"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm",
@@ -49,7 +49,7 @@ var gateChoices = map[string]choice{
 	"farm/examples/tickets":       {except: []string{"TestLargeSale"}},
 	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter": {only: []string{
-		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestMap", "TestOutputAndErrors",
+		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestLoopOfANotebook", "TestMap", "TestOutputAndErrors",
 	}},
 	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},
 	"farm/internal/run/program/gobuild": {only: []string{
