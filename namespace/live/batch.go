@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"sync/atomic"
 	"time"
 
 	"farm/internal/base/text/directjson"
@@ -25,7 +24,7 @@ type batch struct {
 	calls   int
 	results []ns.CallResult // their number is the index of the current input
 	mark    int             // number of tasks that were submitted before the current call
-	isLate  atomic.Bool     // the time of Run.YieldAfter has passed
+	yield   yieldTimer
 
 	// These fields belong to the instance of the engine.
 	outs   []*engineVar
@@ -42,10 +41,6 @@ const errorWithoutText = "the function returned an error without a text"
 
 // nullJSON is the result of calls without a value. Nothing may change it.
 var nullJSON = json.RawMessage("null")
-
-// setupFactor delays the yield of a run whose source is slow, for example because it builds a table.
-// Each task that takes over inputs runs that source again.
-const setupFactor = 4
 
 // callEach calls the function once for each input, until the run yields. began is the start of the run.
 func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallResult, error) {
@@ -65,9 +60,8 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
 	b.findVars()
 	if t.run.YieldAfter > 0 {
-		wait := max(t.run.YieldAfter, setupFactor*time.Since(began))
-		timer := time.AfterFunc(wait, func() { b.isLate.Store(true) }) // cheaper than a clock for each input
-		defer timer.Stop()
+		b.yield.begin(t.run.YieldAfter, time.Since(began), len(u.Vars) > 0)
+		defer b.yield.stop()
 	}
 	for b.starts(len(b.results)) {
 		r, err := b.call(ctx)
@@ -92,7 +86,7 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 
 // starts reports whether the run goes on with the input that has this index.
 func (b *batch) starts(input int) bool {
-	return input < b.calls && (input == 0 || !b.isLate.Load())
+	return input < b.calls && (input == 0 || !b.yield.isDue(input))
 }
 
 // findVars looks up the parameters and results in the current instance.

@@ -1,0 +1,68 @@
+package live
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// Each task that takes over inputs of a batch begins with fresh variables, and repeats the setup. So
+// a run with a slow setup yields later.
+//
+// The setup can hide in the first call, for example if sync.OnceValue builds a table. A yield after
+// that call would make every input build the table. If the function uses package variables, the run
+// therefore makes two calls, and the time that only the first one has needed counts as setup.
+
+// setupFactor times the duration of its setup passes before a run yields.
+const setupFactor = 4
+
+// yieldTimer decides when a run yields. With the zero value it never does.
+type yieldTimer struct {
+	after, setup time.Duration
+	starts       []time.Time // of the first calls; nil unless they are being compared
+	timer        *time.Timer // cheaper than a clock for each input
+	isLate       atomic.Bool
+}
+
+// begin precedes the first call. setup is the time that the source has taken.
+func (y *yieldTimer) begin(after, setup time.Duration, usesVariables bool) {
+	y.after, y.setup = after, setup
+	if usesVariables {
+		y.starts = []time.Time{time.Now()}
+		return
+	}
+	y.start(0)
+}
+
+// start sets the timer. The calls have already spent some time beyond the setup.
+func (y *yieldTimer) start(spent time.Duration) {
+	wait := max(y.after, setupFactor*y.setup) - spent
+	y.isLate.Store(wait <= 0)
+	y.timer = time.AfterFunc(wait, func() { y.isLate.Store(true) })
+}
+
+// isDue reports whether the run yields after so many calls, which are at least one.
+func (y *yieldTimer) isDue(calls int) bool {
+	if calls == len(y.starts) {
+		y.compareCalls()
+	}
+	return y.isLate.Load()
+}
+
+// compareCalls records the end of a call, and starts the timer after the second one.
+func (y *yieldTimer) compareCalls() {
+	if len(y.starts) == 1 {
+		y.starts = append(y.starts, time.Now())
+		return
+	}
+	first, second := y.starts[1].Sub(y.starts[0]), time.Since(y.starts[1])
+	hidden := max(first-second, 0)
+	y.setup += hidden
+	y.starts = nil
+	y.start(first + second - hidden)
+}
+
+func (y *yieldTimer) stop() {
+	if y.timer != nil {
+		y.timer.Stop()
+	}
+}
