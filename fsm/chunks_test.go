@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,4 +135,35 @@ func TestSkippedFlushRecordsItsEntry(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Only the changes of the last period count, and lasting load delays a flush by a limited time.
+func TestManyRecordsSkipFlushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newChunkRig(t, delayLevel, 0)
+		defer mustClose(t, r.Machine)
+		submitted := 0
+		period := func(tasks int, flushes bool) {
+			t.Helper()
+			var cmds []scheduler.Command
+			for range tasks {
+				submitted++
+				id := "t" + strconv.Itoa(submitted) // a live task would get its record only in the flush
+				cmds = append(cmds, &scheduler.Submit{ID: id, Kind: scheduler.Run}, &scheduler.Cancel{ID: id})
+			}
+			r.Apply(r.entry(cmds...))
+			time.Sleep(defaultFlushEvery)
+			synctest.Wait()
+			known := max(r.Flushed(), r.Snapshots().(*snapshots).Logged())
+			if (r.Flushed() == r.Applied()) != flushes || known != r.Applied() {
+				t.Fatalf("after entry %d the file contains entry %d, and knows entry %d", r.Applied(), r.Flushed(), known)
+			}
+		}
+		period(busyRecords, false)
+		period(1, true)
+		for range maxSkippedFlushes {
+			period(busyRecords, false)
+		}
+		period(busyRecords, true)
+	})
 }
