@@ -4,6 +4,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"farm/internal/base/sys/openfiles"
+	"farm/internal/resources/offer"
 )
 
 // Without a deployment, each namespace has a process of its own. Programs rely on that: a method may
@@ -16,13 +19,16 @@ const (
 	// contextsPart divides the unbooked memory of the worker to give the size up to which the pool
 	// uses contexts.places.
 	contextsPart = 4
+	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting process
+	// needs about a quarter of it.
+	threadsPerPlace = 32
 	// maxDisplaced limits contexts.displaced.
 	maxDisplaced = 10_000
 	// crowdedPause is the least time between two calls that get crowdedWarning.
 	crowdedPause = 10 * time.Minute
 
 	crowdedWarning = "warning: this worker cannot keep a process for each namespace, so calls are slow; " +
-		`with "farm deploy" small namespaces share processes, or give the worker more memory and a higher ulimit -n`
+		`with "farm deploy" small namespaces share processes, or give the worker more memory and a higher ulimit -n and -u`
 )
 
 // contexts is the state for the processes of namespaces without a deployment.
@@ -30,6 +36,16 @@ type contexts struct {
 	places    int             // in the pool, beyond those that need no spare memory
 	displaced map[string]bool // namespaces in use that have lost their process to others
 	warnedAt  time.Time
+}
+
+// contextPlaces returns contexts.places. Containers often permit only some thousand threads, and the
+// Go runtime ends a worker that cannot start another one.
+func contextPlaces() int {
+	places := openfiles.Current().Contexts()
+	if threads := offer.Threads(); threads > 0 {
+		return int(min(int64(places), threads/threadsPerPlace))
+	}
+	return places
 }
 
 // limitIdle ends waiting processes of the ordinary slots until the others fit into the pool.

@@ -61,7 +61,7 @@ type Executor struct {
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
 	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receivers: openfiles.Current().Receivers()}
-	e.contexts.places = openfiles.Current().Contexts()
+	e.contexts.places = contextPlaces()
 	e.own = map[string]*ownSlots{}
 	e.slotProcesses = max(openfiles.Current().SlotProcesses(), cfg.Slots)
 	cfg.Dir.OnFull(e.closeIdle)
