@@ -102,7 +102,8 @@ var permitted = map[string]string{
 	"call run admin":                       "submit detach read_object",
 	"read run work admin": `ServerReflection/ServerReflectionInfo list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_activity count_calls list_changes list_map_tasks list_deployments list_messages`,
+		read_variables search_tasks get_overview list_attempts get_activity count_calls list_changes list_map_tasks list_deployments list_messages
+		get_step list_loops`,
 	// The role work applies to no pattern of namespaces here.
 	"read run admin":      "get_deployment",
 	"read call run admin": "list_methods",
@@ -110,7 +111,7 @@ var permitted = map[string]string{
 	"read call run work worker admin": "Parts/Get",
 	"call run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job hear retry_task drop_task
-		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment`,
+		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment open_step change_step`,
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver Copies/Tidy set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure

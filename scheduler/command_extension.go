@@ -12,17 +12,24 @@ import "farm/internal/wire"
 
 // Tags of the extension. All commands share one range, and write their tags in ascending order.
 const (
-	extAwaited    = 1 // Submit.Awaited
-	extUnreported = 2 // Submit.Unreported
-	extYield      = 9 // Complete.Yield
-	extNewest     = extYield
+	extAwaited    = 1  // Submit.Awaited
+	extUnreported = 2  // Submit.Unreported
+	extYield      = 9  // Complete.Yield
+	extStep       = 10 // Submit.Step
+	extVote       = 11 // Complete.VotesToStop
+	extNewest     = extVote
 )
 
-// extensible is a command that can have an extension.
-type extensible interface {
-	Command
-	// setExtension reads the value of a field. It returns false if the command cannot have it.
-	setExtension(tag uint64, value *wire.Reader) bool
+// setExtension reads the value of a field, and returns false if the command cannot have it.
+// A call through an interface would allocate a reader for each field.
+func setExtension(c Command, tag uint64, value *wire.Reader) bool {
+	switch c := c.(type) {
+	case *Submit:
+		return c.setExtension(tag, value)
+	case *Complete:
+		return c.setExtension(tag, value)
+	}
+	return false
 }
 
 // extensionWriter appends an extension to out, or nothing if it gets no field.
@@ -77,8 +84,7 @@ func readExtension(r *wire.Reader, c Command) error {
 		if tag > extNewest {
 			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
 		}
-		target, ok := c.(extensible)
-		if !ok || tag <= last || !target.setExtension(tag, value) {
+		if tag <= last || !setExtension(c, tag, value) {
 			return wire.ErrCorrupt
 		}
 		if err := value.Done(); err != nil {
@@ -96,16 +102,22 @@ func (c *Submit) appendExtension(b []byte) []byte {
 	} else if c.Unreported {
 		w.put(extUnreported, nil)
 	}
+	if c.Step != "" {
+		w.put(extStep, wire.AppendString(nil, c.Step))
+	}
 	return w.out
 }
 
-func (c *Submit) setExtension(tag uint64, _ *wire.Reader) bool {
+func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 	switch tag {
 	case extAwaited:
 		c.Awaited = true
 	case extUnreported:
 		c.Unreported = true
 		return !c.Awaited
+	case extStep:
+		c.Step = value.String()
+		return c.Step != ""
 	default:
 		return false
 	}
@@ -117,13 +129,20 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.Yield != nil {
 		w.put(extYield, c.Yield.append(nil))
 	}
+	if c.VotesToStop {
+		w.put(extVote, nil)
+	}
 	return w.out
 }
 
 func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
-	if tag != extYield {
+	switch tag {
+	case extYield:
+		c.Yield = readYield(value)
+	case extVote:
+		c.VotesToStop = true
+	default:
 		return false
 	}
-	c.Yield = readYield(value)
 	return true
 }

@@ -30,6 +30,10 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		}
 		s.namespaces.completeStamps(t, c.Access)
 	}
+	if s.exceedsEntry(c, n) {
+		return Result{Code: Missing, Passing: true}
+	}
+	defer s.spendBytes(reporting, s.namespaces.changedBytes)
 	return s.applyReport(t, c, n)
 }
 
@@ -69,10 +73,12 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	}
 	rerun = rerun && r.Code == OK
 	s.workers.measureReport(t, c.Status, s.weightOf(t, c.Duration))
-	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) && !t.mustKeepOrder() {
-		s.emit(s.acceptance(t))
-		s.awaitMemory(t)
-		return Result{Code: OK, Order: t.Order}
+	if c.Status == Success && !rerun && !t.mustKeepOrder() {
+		if wait := s.waitOfReport(t, c, children); wait != nil {
+			s.emit(s.acceptance(t))
+			s.awaitMemory(t, wait)
+			return Result{Code: OK, Order: t.Order}
+		}
 	}
 	if !rerun {
 		c = s.followReport(t, c)
@@ -81,7 +87,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		s.guardFold(t, c)
 	}
 	if n != nil && c.Status == Success && !rerun {
-		s.change(n, t.ID, &c.Delta)
+		s.change(n, t, &c.Delta)
 	}
 	s.emit(s.acceptance(t))
 	switch {
@@ -141,6 +147,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		if c.Access != nil {
 			s.applyWrites(t, c.Access)
 		}
+		s.countVote(t, c)
 		s.noteDuplicates(t, c.Submits, children)
 		s.notePassedKey(t, children)
 		s.noteEndedSubtasks(t, c.Submits, children)

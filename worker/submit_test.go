@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )
@@ -43,6 +44,7 @@ func TestReportsWhySubmitsFail(t *testing.T) {
 		{`farm.Submit(farm.Task{Source: "x := y"})`, outcome.Compile, "submission 1: 1:6: undefined: y"},
 		{`farm.Submit(farm.Task{Source: "import \"net\""})`, outcome.NotAllowed, "submission 1: "},
 		{"for {\n\tfarm.Submit(farm.Task{Call: \"F\"})\n}", outcome.Limit, "submission 501: tasks that a task submits"},
+		{`for { farm.Send("a", "F") }`, outcome.Limit, "submission 2001: messages that a task sends"},
 		{`farm.Submit(farm.Task{})`, outcome.Invalid, "set Source, Call or Handler"},
 	} {
 		task := fmt.Sprint("a", i)
@@ -64,8 +66,9 @@ func TestChildSubmitsTooMuch(t *testing.T) {
 		source string
 		fits   bool
 	}{
-		"most": {fmt.Sprint("submit ", most, " 2000"), true}, "many": {fmt.Sprint("submit ", most+1, " 1"), false},
-		"large": {"submit 2 700000", false}, "garbled": {"garble xx", false},
+		"most": {fmt.Sprint("submit ", most, " 2000"), true}, "many": {fmt.Sprint("submit ", taskopts.MaxMessages+1, " 1"), false},
+		"broadcast": {fmt.Sprint("submit ", taskopts.MaxMessages, " 400"), true},
+		"large":     {"submit 2 700000", false}, "garbled": {"garble xx", false},
 	} {
 		l.send(l.inPrivate(task, c.source))
 		if r := l.report(task, 1); (r.Ending == api.Ending_SUCCESS) != c.fits || len(r.Submits) > 0 != c.fits {

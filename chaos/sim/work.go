@@ -87,6 +87,9 @@ func children(op, name, job string) (list []child) {
 	if op == opTick {
 		return nextTick(name)
 	}
+	if op == opReceipt {
+		return []child{mailOf(name + "/1"), mailOf(name + "/2")}
+	}
 	if op == opOverdraw {
 		return []child{{id: "not/derived"}}
 	}

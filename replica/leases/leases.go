@@ -27,6 +27,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/command/argv"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -292,6 +293,7 @@ type Session struct {
 	pinned         PinnedFunc        // can be nil
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
+	groups         sentGroups
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began          map[string]uint32 // attempts in assigned that the worker has begun
 	lastMessage    time.Time         // time of the worker's last message
@@ -403,7 +405,8 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
-		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes}
+		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
+		VotesToStop: c.VotesToStop}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -544,6 +547,10 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	a.MayYield = mayYield(s, t)
+	a.KnowsSteps = feature.RoundsInCode.In(s.Level)
+	if round, position, group := s.RoundOf(t); round > 0 {
+		a.Step = x.stepPlace(round, position, group)
+	}
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {

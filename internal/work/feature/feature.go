@@ -72,10 +72,12 @@ const (
 	StepUndo     // a restore can state the version that it replaces
 	Following    // a submission can name the task that it follows
 
-	DistantTimes // start times and deadlines can be a hundred years away
-	Reads        // deployed methods can run without a task
-	Sources      // tasks record why they exist, and whether a client waits
-	Yields       // a slow batch gives its unstarted inputs to new tasks
+	DistantTimes  // start times and deadlines can be a hundred years away
+	Reads         // deployed methods can run without a task
+	Sources       // tasks record why they exist, and whether a client waits
+	Yields        // a slow batch gives its unstarted inputs to new tasks
+	RecordedSteps // steps have records, and the farm can repeat them
+	RoundsInCode  // running code can ask for its round and its group
 
 	count
 )
@@ -150,10 +152,12 @@ var table = [count]struct {
 	StepUndo:     {8, "undoing a step needs", `use "farm ns restore"`},
 	Following:    {level: 8},
 
-	DistantTimes: {9, "a later time needs", ""},
-	Reads:        {9, "reads of objects need", "make an ordinary call"},
-	Sources:      {9, "the sources of tasks need", ""},
-	Yields:       {9, "batches that yield need", ""},
+	DistantTimes:  {9, "a later time needs", ""},
+	Reads:         {9, "reads of objects need", "make an ordinary call"},
+	Sources:       {9, "the sources of tasks need", ""},
+	Yields:        {9, "batches that yield need", ""},
+	RecordedSteps: {9, "--rounds (Rounds) needs", "repeat the step in a loop of your own"},
+	RoundsInCode:  {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
 }
 
 // Level returns the first feature level that has the feature.
