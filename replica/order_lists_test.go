@@ -31,7 +31,7 @@ func randomList(seed uint64, length int, refusals bool) []tasks.Task {
 	return list
 }
 
-// checkLikeLoop compares the outcome of a list with that of submitting one task after the other.
+// checkLikeLoop compares a list with a loop that submits one task after the other.
 func checkLikeLoop(t *testing.T, n *Node, list []tasks.Task, handles []*tasks.Submitted) {
 	t.Helper()
 	holders, lastOrder := map[string]string{}, map[string]uint64{}

@@ -138,7 +138,7 @@ type Submit struct {
 
 	tie       *tie   // not encoded, see tiedSubmits
 	scheduled bool   // not encoded: a schedule submits the task
-	attempts  uint32 // not encoded: those of the failed cell that the task replaces
+	attempts  uint32 // not encoded: attempts of the failed cell that the task replaces
 }
 
 // Cancel stops a task. A queued task is cancelled at once, a running task when its worker has

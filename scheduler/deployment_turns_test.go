@@ -11,7 +11,7 @@ import (
 )
 
 // renewals is a farm with one worker and a deployment for all namespaces. The first letter of
-// a task's ID says what it is: a timer (t), a message in a long line (m) or a call (c).
+// a task's ID gives its kind: a timer (t), a message in a long line (m) or a call (c).
 type renewals struct {
 	t     *testing.T
 	s     *State

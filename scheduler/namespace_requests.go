@@ -6,7 +6,7 @@ import (
 	"farm/internal/work/source"
 )
 
-// A request is open until its reply has succeeded. The fields of its sender usually say that it waits,
+// A request is open until its reply has succeeded. The fields of its sender usually record that it waits,
 // as in State == "charging", but the reply is no item. A copy of these fields would wait for ever. So
 // each task that separates the fields from the replies names the requests in its remark.
 

@@ -4,7 +4,7 @@ import "farm/internal/work/source"
 
 // An error that a deployed method returns to a waiting client is the answer to that client. The task
 // fails, but nobody has to repair anything: it is not parked, and its worker is not to blame. The table
-// of package source says which failures are answers, and which others a client may know. This file has
+// of package source decides which failures are answers, and which others a client may know. This file has
 // the facts about the caller that the table needs.
 
 // callerTraits is the set of the facts about the caller of a deployed method. The call stores them, because it outlasts its token.

@@ -84,5 +84,6 @@ func (t *TaskRecord) Refusal() (Code, string) {
 // namespace. Its client has planned the change again as another task.
 func (t *TaskRecord) Outdated() bool {
 	code, _ := t.Refusal()
-	return code == Conflict && (t.Kind == Patch || t.Kind == PatchChunks || t.Kind == Commit)
+	isPlanned := t.Kind == Patch || t.Kind == PatchChunks || t.Kind == Commit
+	return code == Conflict && isPlanned
 }

@@ -376,7 +376,7 @@ type Info struct {
 	// command. The results that the job has reused can then be out of date. It is usually empty.
 	ChangedFile string
 
-	// Source says why the task exists: client, call, delayed, schedule, job, subtask, message, timer, request or
+	// Source is the reason for the task: client, call, delayed, schedule, job, subtask, message, timer, request or
 	// reply. Later versions can add sources. It is empty if the leader runs release 0.8 or an earlier one.
 	Source string
 	// Heard reports that the task has failed or is cancelled, and that its client may know that. A retry would

@@ -25,7 +25,7 @@ func (c *Client) checkSourceFilter(ctx context.Context, name string) error {
 // isEarly reports whether a task has ended, and its start time has still not come. The task can be nil.
 func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.Now()) }
 
-// remarkOnEarlyRetries says what a retry has done with the start times of early tasks, given their sources.
+// remarkOnEarlyRetries explains how a retry has treated the start times of early tasks, given their sources.
 func (c *Client) remarkOnEarlyRetries(ctx context.Context, sources []source.Source) {
 	if len(sources) == 0 || !remark.Wanted(ctx) {
 		return
@@ -59,7 +59,7 @@ func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	}
 }
 
-// remarkOnLoss says what an object lacks after the cancellation or removal of a task, which can be nil.
+// remarkOnLoss names the loss of an object after the cancellation or removal of a task, which can be nil.
 func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
 	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
 		return

@@ -9,7 +9,7 @@ import (
 // stepTimeLength is the number of characters of NewID that hold the time.
 const stepTimeLength = 10
 
-// newStepID returns the ID for a step whose tasks have IDs like those of NewID.
+// newStepID returns the ID for a step whose tasks have IDs in the form of NewID.
 func newStepID() string {
 	random := make([]byte, group.StepStemLength-stepTimeLength)
 	rand.Read(random) // it never fails

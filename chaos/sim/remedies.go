@@ -11,7 +11,7 @@ import (
 
 // This file has what the operator does about each piece of advice in a status, a refusal or a remark.
 
-// advice is a text of farm, with what it is about.
+// advice is a text of farm, with its subject.
 type advice struct {
 	text    string
 	subject string            // of a problem, or the step of a refusal

@@ -31,7 +31,10 @@ func (o *optimizer) combine() {
 // isLastUse reports whether n reads r exactly once, and no later instruction needs that value.
 func (o *optimizer) isLastUse(n *node, r reg) bool {
 	once := !slices.Contains(n.reads[slices.Index(n.reads, r)+1:], r)
-	return once && o.inFrame(r) && (!o.anyLive(n.live, r) || slices.Contains(n.writes, r))
+	if !once || !o.inFrame(r) {
+		return false
+	}
+	return !o.anyLive(n.live, r) || slices.Contains(n.writes, r)
 }
 
 // producer returns the instruction that computes r only for the node with the given index, and the

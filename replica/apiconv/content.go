@@ -196,7 +196,8 @@ func contentError(kind, id, state string, what []string) string {
 // kept only the first inputs of its request. An input can agree in its fitted or in its original form.
 func sameInputs(a, b *api.Work) bool {
 	isDivided := a.DividedAfter > 0 || a.Yielded
-	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || (len(a.Inputs) < len(b.Inputs) && !isDivided) {
+	lacksInputs := len(a.Inputs) < len(b.Inputs) && !isDivided
+	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || lacksInputs {
 		return false
 	}
 	lacksJSON := slices.ContainsFunc(a.Inputs, func(j []byte) bool { return len(j) == 0 })

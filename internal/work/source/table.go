@@ -18,7 +18,7 @@ func (h Hearing) String() string {
 	return [...]string{Unheard: "unheard", Unconfirmed: "unconfirmed", Answer: "answer"}[h]
 }
 
-// hearings has the hearing of a returned error, and that of all other kinds of failure.
+// hearings has one hearing for a returned error, and one for all other kinds of failure.
 type hearings struct{ returned, other Hearing }
 
 var (

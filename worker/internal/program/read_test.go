@@ -21,7 +21,7 @@ import (
 
 var shelves = builder("reads", "reads")
 
-// shelfSizes are those of an object in the log, of a small one in chunks, and of a large one.
+// shelfSizes give an object in the log, a small one in chunks, and a large one.
 var shelfSizes = []int{8, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes}
 
 func (d deployed) put(name string, size int) (s reads.Sight) {

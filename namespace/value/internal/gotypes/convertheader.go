@@ -14,7 +14,7 @@ import (
 //
 // These bytes depend on the header in two ways. Values follow the kinds and fields of their types,
 // so both tables must have the same structure. And interfaces name the types of their contents by
-// number. If Price float64 becomes Price Euros, the number of float64 becomes that of Euros, also
+// number. If Price float64 becomes Price Euros, the number of float64 comes to mean Euros, also
 // for a weight in a map[string]any. So each type that an interface holds must keep its identity.
 
 // keepsBodies reports whether a part is a whole unit that needs only another header. Its types and the types of
