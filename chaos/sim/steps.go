@@ -62,6 +62,7 @@ func drawSteps(seed uint64) *Plan {
 		d.add(Event{At: d.at(), Do: doOperate, Op: opAdvice})
 	}
 	d.addMemory()
+	d.addLoopInFullFarm()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return d.plan
 }
@@ -119,6 +120,18 @@ func (d *planner) addLoop(id string) {
 		open.Op = oneOf(d, "", opResume)
 		open.N += int64(d.below(2))
 	}
+}
+
+// addLoopInFullFarm lets an undisturbed loop run while the memory shrinks, often so far that no
+// round can begin.
+func (d *planner) addLoopInFullFarm() {
+	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doShrink })
+	if i < 0 {
+		return
+	}
+	shrink := &d.plan.Events[i]
+	shrink.N = oneOf(d, shrink.N, 400)
+	d.add(Event{At: shrink.At - settling - tickTime, Do: doStep, ID: "full", NS: "ijk", N: 5})
 }
 
 // injectForSteps is inject for the verbs of this file.
@@ -188,7 +201,8 @@ func (c *checker) completeSteps() {
 		switch {
 		case x.isGivenUp():
 		case x.loop == nil:
-			if len(x.unfinished()) > 0 && slices.Contains(x.cells, nil) {
+			lacksCell := slices.Contains(x.cells, nil) || x.resumed // a resumption expects the failed cells again
+			if len(x.unfinished()) > 0 && lacksCell {
 				c.w.send(&scheduler.ChangeStep{ID: x.id, Change: scheduler.SealStep})
 			}
 		case len(x.failures()) > 0:
