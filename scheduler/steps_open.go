@@ -206,6 +206,14 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
 		}
 	}
+	for i := range c.Group {
+		if i < len(x.members) && x.members[i]&cellSucceeded != 0 {
+			continue
+		}
+		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
+			return takenByStep(t)
+		}
+	}
 	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
 		return r
 	}
