@@ -51,8 +51,8 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "early-ack", what: "farm acknowledges a task before its commit", promise: "durable", scenario: "partitions",
-		edits: []edit{{"replica/internal/service/submit.go", "	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.router.Retry(c, err)\n		case r.Code == scheduler.OK:\n			n.answerTask(c, &api.Task{Id: s.Id",
-			"	n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		c := &route.Call{Call: c.Call, Reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			n.answerTask(c, &api.Task{Id: s.Id"}},
+		edits: []edit{{"replica/internal/service/submit.go", "	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		switch {\n		case err != nil:\n			n.router.Retry(c, err)\n		case r.Code == scheduler.OK:\n			n.answerNewTask(",
+			"	n.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n		c := &route.Call{Call: c.Call, Reply: func(*api.Reply) {}}\n		switch {\n		case err != nil:\n		case r.Code == scheduler.OK:\n			n.answerNewTask("}},
 	},
 	{
 		name: "stale-read", what: "the leader reads without a check that it still leads", promise: "linearizable", scenario: "pauses", minutes: 1,
@@ -92,7 +92,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "twice", what: "a repeated request runs again after the first one ended", promise: "exactly once", scenario: "nodes",
-		edits: []edit{{"scheduler/task_submit.go", "	if t := s.Task(c.ID); t != nil {\n		s.blobs.dropRepeatedInput(t, c)", "	if t := s.tasks[c.ID]; t != nil {\n		s.blobs.dropRepeatedInput(t, c)"}},
+		edits: []edit{{"scheduler/task_submit.go", "	if t := s.Task(c.ID); t != nil {", "	if t := s.tasks[c.ID]; t != nil {"}},
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",
