@@ -68,7 +68,7 @@ func (c *checker) checkLoop(x *expectedStep) {
 func (c *checker) checkLoopOrder(k *expectedTask) {
 	left := k.step.loop.left
 	i := slices.Index(left[k.namespace], k.work)
-	if i < 0 || i > 0 && k.namespace != "" {
+	if i < 0 || (i > 0 && k.namespace != "") {
 		c.w.fail("unbroken", "task %s does %v in %q, but an unbroken run goes on with %v", k.id, k.work, k.namespace, left[k.namespace])
 	}
 	left[k.namespace] = slices.Delete(left[k.namespace], i, i+1)

@@ -72,7 +72,7 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 func (c *checker) isBusy(x *expectedStep) bool {
 	for _, k := range c.tasks { // the order does not matter
 		isOtherWork := k.step != x && k.final == 0 && slices.Contains(x.group, k.namespace)
-		if isOtherWork || k.step == x && k.current != nil {
+		if isOtherWork || (k.step == x && k.current != nil) {
 			return true
 		}
 	}
