@@ -184,6 +184,9 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 			return nil, err
 		}
 	}
+	if err := v.refuseSecondLoop(ctx, t.ID, uint64(o.Rounds)); err != nil {
+		return nil, err
+	}
 	q := &api.OpenStep{Id: t.ID, Namespaces: v.names, Resume: o.Resume != nil, Rounds: uint64(o.Rounds), Details: true}
 	x, err := v.c.openWithTask(ctx, q, t)
 	if err != nil && ctx.Err() != nil && o.Cancel { // the farm may have the loop
@@ -196,6 +199,23 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 		return nil, fmt.Errorf("%w: loop %s was removed", ErrNotFound, t.ID)
 	}
 	return x, nil
+}
+
+// refuseSecondLoop returns ErrConflict if a loop would begin rounds among those of another one. A
+// loop outlives its client, so a killed command without an ID would otherwise run twice at once when
+// the user repeats it. A restarted script can still pass its earlier loops, which run nothing.
+func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) error {
+	m, err := v.Messages(ctx)
+	if err != nil || len(m.Loops) == 0 || slices.Contains(m.Loops, id) {
+		return err
+	}
+	x, err := v.c.findStep(ctx, id, false)
+	if runsNothing := x.GetAgreed() || x.GetDone() >= rounds; err != nil || runsNothing {
+		return err
+	}
+	const text = `%w: loop %s is in the middle of a round in these namespaces: to return to it, repeat its command with --id %[2]s; ` +
+		`to give it up, use "farm task cancel %[2]s" and then "farm task remove %[2]s"`
+	return fmt.Errorf(text, ErrConflict, m.Loops[0])
 }
 
 func loopNotices(x *api.Step) (list []string) {

@@ -46,11 +46,15 @@ func turn() int {
 	f.want(2, "", "number of rounds", "exec", "--rounds", "0", "a*", "turn()")
 	f.want(1, "", "undefined: tum", "exec", "--rounds", "3", "--id", "a", "a*", "tum()")
 	f.want(0, "", "", "set", "a1", "bad", "2")
+	earlier := []string{"exec", "--rounds", "1", "--id", "earlier", "a*", "n"}
+	f.want(0, "", "", earlier...)
 	for range 2 {
 		f.want(1, "", "farm: loop a has failed in round 2 of 3\n"+
 			"farm: to continue the loop: farm exec --id a --resume '{}' --rounds 3 'a{0..1}' 'turn()'\n",
 			"exec", "--rounds", "3", "--id", "a", "a*", "turn()")
 	}
+	f.want(4, "", "repeat its command with --id a", "exec", "--rounds", "3", "a*", "turn()")
+	f.want(0, "", "does not run again", earlier...)
 	f.want(0, "problem: loop a", "", "status")
 	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","work":"turn()","rounds":3,"done":1,`, "", "status", "--json")
 	f.want(0, "broken", "", "task", "show", "a")
