@@ -87,6 +87,14 @@ func testLoop(x teller) {
 	if results != 2 {
 		x.t.Errorf("got %d results", results)
 	}
+
+	task = tasks.Task{ID: "reset", Source: "farm.Wait(farm.Round() == 1 || n == 0); n++"}
+	setBetweenRounds := func(l *tasks.Loop) {
+		if l.Done == 1 {
+			x.must(x.Namespace("loop1").Set(x.ctx, "n", 0))
+		}
+	}
+	x.wantNotice(x.View("loop1"), task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds}, "has changed loop1 since")
 }
 
 func testInterruptedLoop(x teller) {

@@ -112,7 +112,9 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		if err != nil {
 			return x, err
 		}
-		now.Namespaces = x.Namespaces
+		if State(now.State) == Running { // the answer has no details
+			now.Namespaces, now.Replaced = x.Namespaces, x.Replaced
+		}
 		x = now
 	}
 	return x, nil
@@ -157,6 +159,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
 	}
 	report.Loop = newLoop(x)
+	report.Notices = append(report.Notices, stepWarnings(x)...)
 	if err != nil {
 		return report, err
 	}
@@ -225,7 +228,7 @@ func loopNotices(x *api.Step) (list []string) {
 	case State(x.State) == Running && x.Done > 0:
 		list = append(list, fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done))
 	}
-	return append(list, stepWarnings(x)...)
+	return list
 }
 
 // interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the
