@@ -198,10 +198,12 @@ func takenByStep(t *TaskRecord) Result {
 	return refuse(Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
 }
 
-// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end.
+// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end,
+// and a name can change where the step has left nothing, as after a typo.
 func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
+	more := len(c.Group) - len(x.group)
 	for i, name := range c.Group[:min(len(c.Group), len(x.group))] {
-		if name != x.group[i] {
+		if name != x.group[i] && (more < 0 || !s.isVacant(x, i)) {
 			return refuse(Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
 				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
 		}
@@ -210,14 +212,17 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		return r
 	}
 	s.steps.reopen(x, s.Clock)
-	if more := len(c.Group) - len(x.group); more > 0 {
+	if more >= 0 && !slices.Equal(c.Group, x.group) {
 		x.group, x.members = c.Group, append(x.members, make([]memberFlags, more)...)
 		s.steps.define(x)
 	}
 	x.sealed, x.watched = false, x.watched || c.Watched
 	for i := range c.Group {
+		t := s.Task(x.cellID(0, i))
+		if t == nil && !c.Resume { // a cell that has expired or was removed runs again
+			x.members[i] &^= cellSucceeded
+		}
 		if x.members[i]&cellSucceeded == 0 {
-			t := s.Task(x.cellID(0, i))
 			x.expect(i, t == nil || (c.Resume && (t.State == Failed || t.State == Cancelled)))
 		}
 	}
@@ -226,6 +231,11 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		x.beginResume(s.Order)
 	}
 	return Result{Code: OK}
+}
+
+// isVacant reports whether nothing of a plain step refers to a position.
+func (s *State) isVacant(x *stepRecord, position int) bool {
+	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
 }
 
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
