@@ -301,7 +301,7 @@ func (s *State) coversOpenStep(t *Token, c *OpenStep) Result {
 }
 
 // coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, or have lost its token.
+// the step must also be its own, have lost its token, or pass coversOpenTasks.
 func (s *State) coversStep(t *Token, id string) Result {
 	x := s.steps.find(id)
 	if x == nil {
@@ -309,10 +309,29 @@ func (s *State) coversStep(t *Token, id string) Result {
 	}
 	_, owner := s.access.validToken(s.access.tokens.ownerOf(x.by), s.Clock)
 	isOrphan := x.by != "" && owner.Code != OK
-	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan) {
+	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan && !s.coversOpenTasks(t, x)) {
 		return t.outside("step", id)
 	}
 	return Result{Code: OK}
+}
+
+// maxCheckedFailures limits the records that coversOpenTasks reads.
+const maxCheckedFailures = 1000
+
+// coversOpenTasks reports whether a token applies to all live and failed tasks of a plain step. It
+// could then retry or remove each of them, so it may also resume or undo the step of a colleague.
+func (s *State) coversOpenTasks(token *Token, x *stepRecord) bool {
+	if x.isLoop() {
+		return false
+	}
+	list := s.failedInStep(x, 0, maxCheckedFailures+1)
+	if len(list) > maxCheckedFailures {
+		return false
+	}
+	if x.live > 0 {
+		list = append(list, s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })...)
+	}
+	return !slices.ContainsFunc(list, func(t *TaskRecord) bool { return token.CoversTask(t).Code != OK })
 }
 
 // seesStep reports whether a token applies to all cells of a step. nil sees all steps.

@@ -37,3 +37,18 @@ func TestRepeatedStepExpectsRemovedCells(t *testing.T) {
 	s.runHeads()
 	s.wantLog("c1", "> a a ac0")
 }
+
+func TestStepOfAnotherToken(t *testing.T) {
+	for receiver, want := range map[string]Code{"acct-1": OK, "acct-2": Denied} {
+		s := newStepBank(t)
+		group := []string{"acct-1"}
+		s.want(OK, s.ci, &OpenStep{ID: "a", Group: group})
+		cell := methodCall("a-0", "acct-1", "A.Tick", "")
+		cell.Step = "a"
+		s.want(OK, s.ci, cell)
+		s.send("a-0", methodCall("message", receiver, "A.Pay", ""))
+		s.want(want, s.web, &OpenStep{ID: "a", Group: group, Resume: true})
+		s.report("message", Complete{Status: Permanent})
+		s.want(want, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+	}
+}
