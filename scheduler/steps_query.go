@@ -18,6 +18,7 @@ type StepInfo struct {
 	Stopping, Agreed bool
 	Failures         uint64 // failed and cancelled tasks
 	Refusal          string // the reason why its next cell cannot be created, or empty
+	Blocked          string // describes a wait in farm.Wait that keeps messages withheld, or is empty
 }
 
 // StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
@@ -48,7 +49,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
 		Cells: x.cells, Messages: x.live - x.cells, Undone: x.undone,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
-		Failures: x.failed, Refusal: x.refusal}
+		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x)}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so

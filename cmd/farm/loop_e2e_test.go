@@ -30,6 +30,7 @@ func TestLoopsOnARealFarm(t *testing.T) {
 	startFarm(t, dir)
 	t.Run("failure", func(t *testing.T) { loopFarm{t, dir}.failsAndResumes() })
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.stopsAndContinues() })
+	t.Run("stall", func(t *testing.T) { loopFarm{t, dir}.explainsItsWait() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.callsMethods() })
 	t.Run("steps", func(t *testing.T) { loopFarm{t, dir}.warnsAndBroadcasts() })
 }
@@ -105,6 +106,21 @@ func (f loopFarm) stopsAndContinues() {
 	wantStopped()
 	f.want(0, "", "", "task", "remove", "b")
 	f.want(1, "", "not found", "task", "show", "b")
+}
+
+func (f loopFarm) explainsItsWait() {
+	f.want(0, "", "", "exec", "w{0..1}", `import "farm"; n := 0; func Add() { n++ }`)
+	const code = `farm.Wait(n > 0 || farm.Namespace() == "w1"); farm.Send("w0", "Add")`
+	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--cpus", "999", "w*", code)
+	f.want(0, "999 CPUs", "", "task", "show", "w")
+	f.want(0, "", "", "task", "cancel", "--ns", "w*")
+	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--resume", "{}", "w*", code)
+	await(f.T, "the problem in the status", func() bool {
+		return strings.Contains(runProcess(f.T, f.dir, "", "status").out, "waits in farm.Wait")
+	})
+	f.want(0, "", "", "task", "cancel", "--ns", "w*")
+	f.want(0, "", "", "exec", "--id", "w", "--rounds", "2", "--resume", "{}", "w*", `farm.Send("w0", "Add")`)
+	f.want(0, "4", "", "get", "w0", "n")
 }
 
 func (f loopFarm) callsMethods() {

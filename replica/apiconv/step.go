@@ -88,6 +88,9 @@ func showStep(id string, details bool, by string) View {
 		} else if x := s.StepDetails(id, token); x != nil {
 			v = stepWithDetails(x, token)
 		}
+		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
+			v.Problem = s.LoopWaitsFor(v.Id)
+		}
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
 	}
 }
@@ -108,6 +111,8 @@ func step(x *scheduler.StepInfo) *api.Step {
 		v.Problem = fmt.Sprintf("a task of round %d has failed or was cancelled", x.Done+1)
 	case x.Failures > 1:
 		v.Problem = fmt.Sprintf("%d tasks of round %d have failed or were cancelled", x.Failures, x.Done+1)
+	default:
+		v.Problem = x.Blocked
 	}
 	var work api.Work
 	if proto.Unmarshal(x.Task.Body, &work) == nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
@@ -19,12 +20,26 @@ func (o *stepOptions) setRounds(text string) (err error) {
 	return err
 }
 
-// showRounds shows the progress of a loop on a terminal, until the first call of end.
+// problemPatience is the time after which the problem of a running loop deserves a message.
+const problemPatience = 3 * time.Second
+
+// showRounds shows the progress of a loop on a terminal, until the first call of end. A lasting
+// problem gets a message, which also reaches a log file.
 func (a *actions) showRounds() (watch func(*tasks.Loop), end func()) {
 	var line atomic.Pointer[string]
 	line.Store(new(""))
 	bar := a.io.Progress(func() string { return *line.Load() })
+	var problem, shown string
+	var since time.Time
 	watch = func(l *tasks.Loop) {
+		if l.Problem != problem {
+			problem, since = l.Problem, time.Now()
+		}
+		if problem != "" && problem != shown && time.Since(since) >= problemPatience {
+			shown = problem
+			defer bar.Pause()()
+			a.io.Message("loop %s does not continue: %s", l.ID, console.Visible(problem))
+		}
 		line.Store(new(console.Bar(int64(l.Done), int64(l.Rounds)) + " " + console.Visible(view.LoopProgress(l))))
 	}
 	return watch, sync.OnceFunc(bar.End)

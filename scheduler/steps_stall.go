@@ -1,0 +1,46 @@
+package scheduler
+
+import "fmt"
+
+// A loop can stand still without a failure, and its user would see only a round that never ends.
+// Clients ask several times a second, so these queries look at the group and not at all live tasks.
+
+// describeWaveBlock returns a text if all tasks of a wave are in farm.Wait while the loop withholds
+// messages, and otherwise "". Only a task outside the loop could end that wait.
+func (s *State) describeWaveBlock(x *stepRecord) string {
+	if !x.isLoop() || len(x.held) == 0 {
+		return ""
+	}
+	var blocked []*TaskRecord
+	for _, name := range x.group {
+		for _, t := range s.blocked.byNamespace[name] {
+			if s.steps.of(t) == x && t.Namespace == name && !t.isDelayed() {
+				blocked = append(blocked, t)
+			}
+		}
+	}
+	if len(blocked) == 0 || len(blocked) < x.admitted {
+		return ""
+	}
+	return fmt.Sprintf("task %s waits in farm.Wait, and the later messages of the round wait for it; "+
+		"if it needs them, cancel the waiting tasks, and move their work into the receiver", blocked[0].ID)
+}
+
+// LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".
+func (s *State) LoopWaitsFor(id string) string {
+	x := s.steps.open[id]
+	if x == nil || !x.isLoop() {
+		return ""
+	}
+	reasons := s.WaitReasons()
+	for _, name := range x.group {
+		t := s.Head(name)
+		if s.steps.of(t) != x {
+			continue
+		}
+		if reason := reasons.Of(t); reason.Stuck {
+			return fmt.Sprintf("task %s waits for %s; %s", t.ID, reason.Text, reason.Remedy)
+		}
+	}
+	return ""
+}
