@@ -42,6 +42,8 @@ func TestStepOfAnotherToken(t *testing.T) {
 	for receiver, want := range map[string]Code{"acct-1": OK, "acct-2": Denied} {
 		s := newStepBank(t)
 		group := []string{"acct-1"}
+		d := logDelta(">")
+		s.want(OK, "", &Submit{ID: "init", Namespace: "acct-1", Kind: Patch, Body: d.Encode()})
 		s.want(OK, s.ci, &OpenStep{ID: "a", Group: group})
 		cell := methodCall("a-0", "acct-1", "A.Tick", "")
 		cell.Step = "a"
