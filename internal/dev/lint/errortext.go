@@ -49,15 +49,16 @@ var textExceptions = map[string]string{
 	"worker/internal/runner.NoteWhole": "its field Cause is a code of the type changes.Cause",
 
 	// These functions work with any wording.
-	"backup.damaged":                  "it shortens a message by the text of an error that it wraps",
-	"cmd/farm.Error":                  "it shortens a message by the text of an error that it wraps",
-	"cmd/farm/internal/task.repeats":  "it tells a repeated message once",
-	"internal/front/httpapi.warn":     "it tells a repeated message once",
-	"internal/front/remote.tellLoss":  "it tells a repeated message once",
-	"internal/base/text/advice.Split": "it shortens a message by the advice that the error holds",
-	"replica/apiconv.moveTask":        "it replaces a date, with the function that has written it",
-	"replica/consensus.refuse":        "it logs a repeated message once",
-	"replica/taskindex.addRetrying":   "it groups equal messages",
+	"backup.damaged":                    "it shortens a message by the text of an error that it wraps",
+	"cmd/farm.Error":                    "it shortens a message by the text of an error that it wraps",
+	"cmd/farm/internal/task.repeats":    "it tells a repeated message once",
+	"cmd/farm/internal/task.showRounds": "it tells a repeated message once",
+	"internal/front/httpapi.warn":       "it tells a repeated message once",
+	"internal/front/remote.tellLoss":    "it tells a repeated message once",
+	"internal/base/text/advice.Split":   "it shortens a message by the advice that the error holds",
+	"replica/apiconv.moveTask":          "it replaces a date, with the function that has written it",
+	"replica/consensus.refuse":          "it logs a repeated message once",
+	"replica/taskindex.addRetrying":     "it groups equal messages",
 
 	"cmd/farm/internal/work.Fold": "it hides one piece of advice, and TestCellsPointToPrograms keeps both texts equal",
 }
