@@ -198,10 +198,12 @@ func takenByStep(t *TaskRecord) Result {
 	return refuse(Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
 }
 
-// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end.
+// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end,
+// and a name can change where the step has left nothing, as after a typo.
 func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
+	more := len(c.Group) - len(x.group)
 	for i, name := range c.Group[:min(len(c.Group), len(x.group))] {
-		if name != x.group[i] {
+		if name != x.group[i] && (more < 0 || !s.isVacant(x, i)) {
 			return refuse(Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
 				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
 		}
@@ -218,14 +220,17 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		return r
 	}
 	s.steps.reopen(x, s.Clock)
-	if more := len(c.Group) - len(x.group); more > 0 {
+	if more >= 0 && !slices.Equal(c.Group, x.group) {
 		x.group, x.members = c.Group, append(x.members, make([]memberFlags, more)...)
 		s.steps.define(x)
 	}
 	x.sealed, x.watched = false, x.watched || c.Watched
 	for i := range c.Group {
+		t := s.Task(x.cellID(0, i))
+		if t == nil && !c.Resume { // a cell that has expired or was removed runs again
+			x.members[i] &^= cellSucceeded
+		}
 		if x.members[i]&cellSucceeded == 0 {
-			t := s.Task(x.cellID(0, i))
 			x.expect(i, t == nil || (c.Resume && (t.State == Failed || t.State == Cancelled)))
 		}
 	}
@@ -234,6 +239,11 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		x.beginResume(s.Order)
 	}
 	return Result{Code: OK}
+}
+
+// isVacant reports whether nothing of a plain step refers to a position.
+func (s *State) isVacant(x *stepRecord, position int) bool {
+	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
 }
 
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
@@ -299,7 +309,7 @@ func (s *State) coversOpenStep(t *Token, c *OpenStep) Result {
 }
 
 // coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, or have lost its token.
+// the step must also be its own, have lost its token, or pass coversOpenTasks.
 func (s *State) coversStep(t *Token, id string) Result {
 	x := s.steps.find(id)
 	if x == nil {
@@ -307,10 +317,29 @@ func (s *State) coversStep(t *Token, id string) Result {
 	}
 	_, owner := s.access.validToken(s.access.tokens.ownerOf(x.by), s.Clock)
 	isOrphan := x.by != "" && owner.Code != OK
-	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan) {
+	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan && !s.coversOpenTasks(t, x)) {
 		return t.outside("step", id)
 	}
 	return Result{Code: OK}
+}
+
+// maxCheckedFailures limits the records that coversOpenTasks reads.
+const maxCheckedFailures = 1000
+
+// coversOpenTasks reports whether a token applies to all live and failed tasks of a plain step. It
+// could then retry or remove each of them, so it may also resume or undo the step of a colleague.
+func (s *State) coversOpenTasks(token *Token, x *stepRecord) bool {
+	if x.isLoop() {
+		return false
+	}
+	list := s.failedInStep(x, 0, maxCheckedFailures+1)
+	if len(list) > maxCheckedFailures {
+		return false
+	}
+	if x.live > 0 {
+		list = append(list, s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })...)
+	}
+	return !slices.ContainsFunc(list, func(t *TaskRecord) bool { return token.CoversTask(t).Code != OK })
 }
 
 // seesStep reports whether a token applies to all cells of a step. nil sees all steps.

@@ -30,6 +30,7 @@ func TestLoopsOnARealFarm(t *testing.T) {
 	startFarm(t, dir)
 	t.Run("failure", func(t *testing.T) { loopFarm{t, dir}.failsAndResumes() })
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.stopsAndContinues() })
+	t.Run("stall", func(t *testing.T) { loopFarm{t, dir}.explainsItsWait() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.callsMethods() })
 	t.Run("steps", func(t *testing.T) { loopFarm{t, dir}.warnsAndBroadcasts() })
 }
@@ -46,11 +47,15 @@ func turn() int {
 	f.want(2, "", "number of rounds", "exec", "--rounds", "0", "a*", "turn()")
 	f.want(1, "", "undefined: tum", "exec", "--rounds", "3", "--id", "a", "a*", "tum()")
 	f.want(0, "", "", "set", "a1", "bad", "2")
+	earlier := []string{"exec", "--rounds", "1", "--id", "earlier", "a*", "n"}
+	f.want(0, "", "", earlier...)
 	for range 2 {
 		f.want(1, "", "farm: loop a has failed in round 2 of 3\n"+
 			"farm: to continue the loop: farm exec --id a --resume '{}' --rounds 3 'a{0..1}' 'turn()'\n",
 			"exec", "--rounds", "3", "--id", "a", "a*", "turn()")
 	}
+	f.want(4, "", "repeat its command with --id a", "exec", "--rounds", "3", "a*", "turn()")
+	f.want(0, "", "does not run again", earlier...)
 	f.want(0, "problem: loop a", "", "status")
 	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","work":"turn()","rounds":3,"done":1,`, "", "status", "--json")
 	f.want(0, "broken", "", "task", "show", "a")
@@ -101,6 +106,21 @@ func (f loopFarm) stopsAndContinues() {
 	wantStopped()
 	f.want(0, "", "", "task", "remove", "b")
 	f.want(1, "", "not found", "task", "show", "b")
+}
+
+func (f loopFarm) explainsItsWait() {
+	f.want(0, "", "", "exec", "w{0..1}", `import "farm"; n := 0; func Add() { n++ }`)
+	const code = `farm.Wait(n > 0 || farm.Namespace() == "w1"); farm.Send("w0", "Add")`
+	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--cpus", "999", "w*", code)
+	f.want(0, "999 CPUs", "", "task", "show", "w")
+	f.want(0, "", "", "task", "cancel", "--ns", "w*")
+	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--resume", "{}", "w*", code)
+	await(f.T, "the problem in the status", func() bool {
+		return strings.Contains(runProcess(f.T, f.dir, "", "status").out, "waits in farm.Wait")
+	})
+	f.want(0, "", "", "task", "cancel", "--ns", "w*")
+	f.want(0, "", "", "exec", "--id", "w", "--rounds", "2", "--resume", "{}", "w*", `farm.Send("w0", "Add")`)
+	f.want(0, "4", "", "get", "w0", "n")
 }
 
 func (f loopFarm) callsMethods() {
