@@ -1,7 +1,6 @@
 package year
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,8 +82,12 @@ func TestDeadMailWorker(t *testing.T) {
 	phase("freeing", func() {
 		began := time.Now()
 		mux := tasks.NewMux()
-		mail.Handle(mux, func(context.Context, string) (none, error) { return none{}, nil })
-		f.serve(mux, 4)
+		var sent atomic.Int64
+		mail.Handle(mux, func(context.Context, string) (none, error) {
+			sent.Add(1)
+			return none{}, nil
+		})
+		f.serve(mux, 64) // the older letters get the first free memory, so thousands of mails must leave
 		var waits errgroup.Group
 		for _, id := range deposits {
 			waits.Go(func() error {
@@ -92,7 +96,8 @@ func TestDeadMailWorker(t *testing.T) {
 			})
 		}
 		f.must(waits.Wait())
-		t.Logf("the waiting deposits have ended %v after the start of the mail worker", time.Since(began).Round(10*time.Millisecond))
+		t.Logf("the waiting deposits have ended %v and %d mails after the start of the mail worker",
+			time.Since(began).Round(10*time.Millisecond), sent.Load())
 		f.awaitCount("freed percent of the account", 30, func() int { return 125 - percent() })
 	})
 	if failed := f.status().Tasks.Failed; failed > 0 || waitsForMemory() {
@@ -136,22 +141,10 @@ func (f *farm) startLoop() {
 	grid := f.View("grid1", "grid2", "grid3", "grid4")
 	_, err := grid.Exec(f.life, "count := 0")
 	f.must(err)
-	help, err := exec.Command(f.command, "exec", "--help").CombinedOutput()
-	f.must(err)
-	if bytes.Contains(help, []byte("--rounds")) {
-		loop := exec.Command(f.command, "exec", "--detach", "--id", "loop", "--rounds", "1000000", "grid{1..4}", "count++")
-		loop.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(f.nodes.Addrs(), ","), "FARM_TOKEN="+f.nodes.Token())
-		loop.Stderr = os.Stderr
-		f.must(loop.Run())
-		return
-	}
-	go func() {
-		for f.life.Err() == nil {
-			if _, err := grid.Exec(f.life, "count++"); err != nil {
-				f.end(fmt.Errorf("a step: %w", err))
-			}
-		}
-	}()
+	loop := exec.Command(f.command, "exec", "--detach", "--id", "loop", "--rounds", "1000000", "grid{1..4}", "count++")
+	loop.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(f.nodes.Addrs(), ","), "FARM_TOKEN="+f.nodes.Token())
+	loop.Stderr = os.Stderr
+	f.must(loop.Run())
 }
 
 // awaitRise waits until a variable has grown.
