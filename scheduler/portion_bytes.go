@@ -65,6 +65,44 @@ func (s *State) exceedsEntry(c *Complete, n *NamespaceRecord) bool {
 	return removes || replaced > 2*own+s.portion()/lightPart
 }
 
+// postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
+// namespace already. Their reports would look stale, and all these tasks would run a second time. So
+// the task gets a mark, which postpones the reports behind it too.
+func (s *State) postponeReport(t *TaskRecord) Result {
+	if t.Home() != "" || len(t.places) > 0 {
+		t.options().postponed = true
+		s.touch(t)
+	}
+	return Result{Code: Missing, Passing: true}
+}
+
+func (t *TaskRecord) isPostponed() bool { return t.Options != nil && t.Options.postponed }
+
+// followsPostponed reports whether a running task is in a line whose first report must come again.
+func (s *State) followsPostponed(t *TaskRecord) bool {
+	n := t.behindIn()
+	if t.Home() != "" {
+		n = s.namespaces.get(t.Home())
+	}
+	if n == nil {
+		return false
+	}
+	first := n.tasks[0]
+	return first != t && first.State == Running && first.isPostponed()
+}
+
+// endPostponement removes the mark of postponeReport, if the task has it.
+func (s *State) endPostponement(t *TaskRecord) {
+	if !t.isPostponed() {
+		return
+	}
+	t.Options.postponed = false
+	if t.Options.None() {
+		t.Options = nil // as after decoding
+	}
+	s.touch(t)
+}
+
 // fitsOneEntry refuses a transaction whose undo records and removals would exhaust a node. It can
 // change 1,024 namespaces, and no portion can divide it.
 func (s *State) fitsOneEntry(a *Access) Result {

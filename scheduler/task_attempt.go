@@ -16,6 +16,9 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
 		return refuse(Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
 	}
+	if s.followsPostponed(t) {
+		return s.postponeReport(t)
+	}
 	n := s.namespaces.get(t.Home())
 	if n != nil && (n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion) {
 		// The attempt is current, but it did not start from the current version of the
@@ -31,8 +34,9 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		s.namespaces.completeStamps(t, c.Access)
 	}
 	if s.exceedsEntry(c, n) {
-		return Result{Code: Missing, Passing: true}
+		return s.postponeReport(t)
 	}
+	s.endPostponement(t)
 	defer s.spendBytes(reporting, s.namespaces.changedBytes)
 	return s.applyReport(t, c, n)
 }

@@ -252,6 +252,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.dropResumable()
 	t.Usage = AttemptUsage{}
 	s.memory.waits.remove(t)
+	s.endPostponement(t)
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}

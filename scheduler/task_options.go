@@ -66,6 +66,7 @@ const (
 	optResumable   = 120
 	optLossLimit   = 130
 	optSingledOut  = 131
+	optPostponed   = 132
 	optFingerprint = 180
 	optCaller      = 185
 	optRanVersion  = 191
@@ -162,6 +163,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	if o.singledOut {
 		w.put(optSingledOut, nil)
+	}
+	if o.postponed {
+		w.put(optPostponed, nil)
 	}
 	if o.Fingerprint != nil {
 		w.put(optFingerprint, o.Fingerprint.append(w.room[:0]))

@@ -16,6 +16,7 @@ type runState struct {
 	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
 	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
 	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
+	postponed      bool            // the worker must repeat its report, see postponeReport
 	messageIndex   int32           // index in State.messages; not stored
 	origin         string          // see task_origin.go
 	files          *chunk.Manifest // see OutputFiles
@@ -84,6 +85,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.race = readRace(r)
 	case optSingledOut:
 		o.singledOut = true
+	case optPostponed:
+		o.postponed = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -120,7 +123,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 func (o *runState) none() bool {
 	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil
-	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil
+	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed
 	ofFiles := o.released || o.files != nil
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil
 }

@@ -1,0 +1,42 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+)
+
+// A worker runs the tasks of a namespace without waiting for the answers to its reports.
+func TestPostponedReportRepeatsNoTask(t *testing.T) {
+	f := newSmallFarm(t, crowdMemory, 4)
+	for _, name := range []string{"a", "b"} {
+		f.must(setLayer(name, name, 100_000))
+		f.state.Advance(0)
+	}
+	var reports []*Complete
+	for i, name := range []string{"a", "b", "b", "b"} {
+		id := fmt.Sprint("t", i)
+		f.must(&Submit{ID: id, Kind: Run, Namespace: name})
+		c := success(f.state.Task(id), 0)
+		c.Epoch, c.BaseVersion = f.state.Task(id).Epoch, uint64(max(i, 1))
+		c.Delta.Put = []Item{{Key: "layer", Value: []byte(id)}}
+		reports = append(reports, c)
+	}
+	send := func(i int, want Code) {
+		t.Helper()
+		if r := f.state.Step(reports[i]); r.Code != want {
+			t.Fatalf("report %d gets %s, want %s: %s", i, r.Code, want, r.Detail)
+		}
+	}
+	send(0, OK)
+	send(1, Missing)
+	f.state = mustLoad(f.state.settled())
+	f.state.Advance(0)
+	send(2, Missing)
+	send(1, OK)
+	send(3, Missing)
+	send(2, OK)
+	send(3, OK)
+	if version := f.state.Stamp("b").Version; version != 4 {
+		t.Errorf("the namespace has version %d, want 4", version)
+	}
+}
