@@ -180,8 +180,10 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 		child := s.sketch(c, t)
 		next := s.backlogOf(child)
 		continuesTimer := own.owner.delayed && next.owner == own.owner
-		switch id, isLarge := s.largeBacklogOf(child, t); {
-		case !hasSuccessor && (continuesTimer || (isLarge && next == own)):
+		id, isLarge := s.largeBacklogOf(child, t)
+		refillsBacklog := isLarge && (next == own || s.resumesTimer(next.owner, t))
+		switch {
+		case !hasSuccessor && (continuesTimer || refillsBacklog):
 			hasSuccessor = true
 		case isLarge:
 			large = append(large, id)
@@ -194,4 +196,34 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 		return backlogID{}, false
 	}
 	return large[0], true
+}
+
+// resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For example,
+// a timer asks another object, and the reply sets the next timer. Several descendants can claim that
+// place, so the rule ends far above the limit.
+func (s *State) resumesTimer(next ownerKey, parent *TaskRecord) bool {
+	if !next.delayed || s.isFarAboveLimit() {
+		return false
+	}
+	timer := s.lastTimerOf(parent)
+	if timer == nil {
+		return false
+	}
+	owner := s.backlogOf(timer).owner
+	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.callsMethod() { // a finished call has none
+		owner.deployment = d.Pattern
+	}
+	return owner == next
+}
+
+// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have steps without a delay: a
+// message, or a start time that has passed.
+func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
+	for range deepestBacklog + 1 {
+		if t == nil || t.startsLate() {
+			return t
+		}
+		t = s.Task(t.Parent)
+	}
+	return nil
 }

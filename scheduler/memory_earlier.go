@@ -76,18 +76,6 @@ func (id backlogID) undelayed() backlogID {
 	return id
 }
 
-// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have steps without a delay: a
-// message, or a start time that has passed.
-func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
-	for range deepestBacklog + 1 {
-		if t == nil || t.startsLate() {
-			return t
-		}
-		t = s.Task(t.Parent)
-	}
-	return nil
-}
-
 // continuesTimer reports whether a subtask is the next step of lastTimer, which can be nil. Only a direct successor of the
 // same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
 func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {

@@ -73,6 +73,27 @@ func TestTimersAreRefusedUnderTheirName(t *testing.T) {
 	f.must(callIn("cart-1", crowdTime))
 }
 
+func TestLargeStockLetsAMessageSetTheNextTimer(t *testing.T) {
+	for _, level := range []uint64{ownBacklogs, ownStocks} {
+		f := newTwoServices(t)
+		f.state.Step(&RaiseLevel{level})
+		f.must(callIn("acct-1", second))
+		f.fillWith(callIn("acct-2", crowdTime))
+		f.useReserve()
+		f.state.Advance(second)
+		for _, delay := range []int64{0, crowdTime} {
+			x := f.state.Assigned("w")[0]
+			c, next := success(x, 0), callIn("acct-1", delay)
+			next.ID = x.ID + ".next"
+			c.Epoch, c.Submits = x.Epoch, []*Submit{next}
+			f.must(c)
+			if x.State != Succeeded {
+				t.Fatalf("at level %d, task %s is %s: %q", level, x.ID, x.State, x.Causes)
+			}
+		}
+	}
+}
+
 func TestFreeMemoryEndsWaits(t *testing.T) {
 	const deposits = 30
 	f := newTwoServices(t)
