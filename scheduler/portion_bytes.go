@@ -16,9 +16,12 @@ const (
 	// own size. An entry has at most so many commands.
 	lightPart = 2048
 
-	// transactionPart divides the limit of the account to give the bytes that a transaction may
-	// replace, if that is more than MaxWholeBytes.
-	transactionPart = 4
+	// historyPart divides the limit of the account to give the replaced bytes that a transaction
+	// keeps even in a full farm.
+	historyPart = 4
+
+	// nodeFactor multiplies the limit of the account to give about all the memory of a small node.
+	nodeFactor = 4
 )
 
 // chore returns the chore that pays for the bytes of a task without a worker. There are three, so
@@ -103,27 +106,51 @@ func (s *State) endPostponement(t *TaskRecord) {
 	s.touch(t)
 }
 
-// fitsOneEntry refuses a transaction whose undo records and removals would exhaust a node. It can
-// change 1,024 namespaces, and no portion can divide it.
-func (s *State) fitsOneEntry(a *Access) Result {
-	if s.Level < weighedChanges || s.memory.limit.Bytes == 0 {
-		return Result{Code: OK}
+// A transaction can empty 1,024 namespaces, and no portion can divide it. Their undo records could
+// exhaust a node. So it keeps the replaced values only as far as the memory allows. In its other
+// namespaces it cannot be undone, like a change beyond MaxUndoBytes.
+//
+// undoableWrites returns the number of the first writes that keep their replaced values.
+func (s *State) undoableWrites(t *TaskRecord, a *Access) int {
+	limit := s.memory.limit.Bytes
+	if s.Level < weighedChanges || limit == 0 {
+		return len(a.Writes)
 	}
-	limit := max(s.memory.limit.Bytes/transactionPart, MaxWholeBytes)
-	var bytes uint64
+	free := max(bytesBelow(limit, s.memoryUsed()), limit/historyPart, MaxWholeBytes)
+	if s.steps.of(t) != nil { // the step saves a second copy
+		free /= 2
+	}
+	if uint64(len(a.Writes))*MaxUndoBytes <= free {
+		return len(a.Writes)
+	}
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		switch n := s.namespaces.getOrEmpty(w.Namespace); {
-		case w.Drop:
-			bytes += n.Items * recordBytes
-		case uint64(len(a.Writes))*MaxUndoBytes > limit: // fewer writes need no look at their items
-			_, whole := s.namespaces.replaced(n, &w.Delta)
-			bytes += min(whole, MaxUndoBytes)
+		_, whole := s.namespaces.replaced(s.namespaces.getOrEmpty(w.Namespace), &w.Delta)
+		switch {
+		case w.Drop || whole > MaxUndoBytes: // it keeps nothing
+		case whole > free:
+			return i
+		default:
+			free -= whole
 		}
 	}
-	if bytes > limit {
-		return refuse(Limit, "the transaction replaces or removes %d MiB, but node %s can change only %d MiB at once: divide the transaction",
-			bytes>>20, s.memory.limit.Node, limit>>20)
+	return len(a.Writes)
+}
+
+// removalsFit refuses a transaction that removes so many items that a node cannot hold their keys.
+func (s *State) removalsFit(a *Access) Result {
+	limit := s.memory.limit
+	if s.Level < weighedChanges || limit.Bytes == 0 {
+		return Result{Code: OK}
+	}
+	var items uint64
+	for i := range a.Writes {
+		if w := &a.Writes[i]; w.Drop {
+			items += s.namespaces.getOrEmpty(w.Namespace).Items
+		}
+	}
+	if most := max(limit.Bytes, MaxWholeBytes) / recordBytes * nodeFactor; items > most {
+		return refuse(Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, limit.Node, most)
 	}
 	return Result{Code: OK}
 }

@@ -58,16 +58,43 @@ func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 	}
 }
 
-func TestTransactionMustFitOneEntry(t *testing.T) {
+func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
+	for level, last := range map[uint64]TaskState{weighedChanges - 1: Succeeded, weighedChanges: Failed} {
+		f := smallFarm{mustLoad(plainRecords{}), t}
+		f.must(&RaiseLevel{level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
+		run := func(c *Submit) TaskState {
+			f.state.Advance(0)
+			f.must(c)
+			return f.state.Task(c.ID).State
+		}
+		var writes []Write
+		for i := range 34 {
+			name := fmt.Sprintf("n%02d", i)
+			run(setLayer(name, name, 1_000_000))
+			writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
+		}
+		if got := run((&Access{Writes: writes}).CommitTask("all")); got != Succeeded {
+			t.Fatalf("at level %d the transaction is %s", level, got)
+		}
+		for name, want := range map[string]TaskState{"n32": Succeeded, "n33": last} {
+			if got := run(&Submit{ID: "undo" + name, Kind: Restore, Namespace: name, Body: RestoreBody(1)}); got != want {
+				t.Errorf("at level %d the restore of %s is %s, want %s", level, name, got, want)
+			}
+		}
+	}
+}
+
+func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	var writes []Write
-	for i := range 34 {
-		name := fmt.Sprintf("n%02d", i)
-		f.must(setLayer(name, name, 1_000_000))
+	for i := range 6 {
+		name := fmt.Sprint("n", i)
 		f.state.Advance(0)
-		writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
+		f.must(setLayer(name, name, 1))
+		f.state.namespaces.get(name).Items = MaxItems // as if it were full
+		writes = append(writes, Write{Namespace: name, Drop: true})
 	}
-	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:2]}).CommitTask("some"))
+	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:5]}).CommitTask("some"))
 	if code, _ := f.state.Task("all").Refusal(); code != Limit || f.state.Task("some").State != Succeeded {
 		t.Errorf("the large transaction gets %q, and the small one is %s", code, f.state.Task("some").State)
 	}

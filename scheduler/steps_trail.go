@@ -195,7 +195,7 @@ func (d *namespaceStore) saveItems(l *trail, n *NamespaceRecord, c *Delta) {
 	if len(added) == 0 {
 		return
 	}
-	u := &undo{complete: step.base > 0}
+	u := &undo{complete: step.base > 0 && !d.skipsUndo}
 	all := Delta{Put: slices.Concat(saved, added)}
 	all.Sort()
 	for _, it := range all.Put {

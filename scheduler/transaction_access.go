@@ -133,7 +133,7 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 	if size > MaxChangeBytes || total > maxTransactionBytes {
 		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, maxTransactionBytes, MaxChangeBytes)
 	}
-	return s.fitsOneEntry(a)
+	return s.removalsFit(a)
 }
 
 func malformedTransaction() Result { return refuse(Invalid, "the transaction is malformed") }
@@ -177,8 +177,10 @@ func (d *namespaceStore) writesFit(a *Access, level uint64) Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
+	undoable := s.undoableWrites(t, a)
 	for i := range a.Writes {
 		w := &a.Writes[i]
+		s.namespaces.skipsUndo = i >= undoable
 		if w.Drop {
 			s.dropInCommit(t, w.Namespace)
 			s.remarkOnRemoval(t, w.Namespace)
@@ -187,6 +189,7 @@ func (s *State) applyWrites(t *TaskRecord, a *Access) {
 			s.change(s.namespaces.open(w.Namespace, s.Clock), t, &w.Delta)
 		}
 	}
+	s.namespaces.skipsUndo = false
 	t.addImports(a)
 }
 
