@@ -79,6 +79,8 @@ func TestDeadMailWorker(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second) // their first waits time out
 	})
+	// The mail worker keeps thousands of reports ahead of all others in the log. So the pauses of this
+	// phase grow with the load of the machine, also after the last wait for memory has ended.
 	phase("freeing", func() {
 		began := time.Now()
 		mux := tasks.NewMux()
@@ -87,7 +89,7 @@ func TestDeadMailWorker(t *testing.T) {
 			sent.Add(1)
 			return none{}, nil
 		})
-		f.serve(mux, 64) // the older letters get the first free memory, so thousands of mails must leave
+		f.serve(mux, 64)
 		var waits errgroup.Group
 		for _, id := range deposits {
 			waits.Go(func() error {
