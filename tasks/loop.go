@@ -28,12 +28,14 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
 	Failed []*NamespaceError
+	// Warnings name the namespaces that were set, restored or removed after the loop had changed them.
+	Warnings []string
 }
 
 func newLoop(x *api.Step) *Loop {
 	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
 		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
-		Started: unixTime(x.Began), Changed: unixTime(x.Active)}
+		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: stepWarnings(x)}
 	for _, t := range x.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}
@@ -74,7 +76,7 @@ func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.St
 }
 
 // Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest first.
-// They lack Loop.Failed. If their groups have several MiB, the older ones also lack their namespaces.
+// They lack Failed and Warnings. If their groups have several MiB, the older ones also lack their namespaces.
 func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 	if hasLoops, err := c.conn.SeemsToHave(ctx, feature.RecordedSteps); !hasLoops {
 		return nil, err
@@ -159,7 +161,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
 	}
 	report.Loop = newLoop(x)
-	report.Notices = append(report.Notices, stepWarnings(x)...)
+	report.Notices = append(report.Notices, report.Loop.Warnings...)
 	if err != nil {
 		return report, err
 	}

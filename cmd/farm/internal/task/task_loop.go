@@ -79,6 +79,9 @@ func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, id 
 		work.ReportWorkContinues(ctx, a.io, "loop "+id, "farm task wait "+id)
 		return err
 	}
+	for _, warning := range l.Warnings {
+		a.io.Message("%s", warning)
+	}
 	if asJSON {
 		return errors.Join(a.io.PrintJSON(view.Loop(l)), l.Err())
 	}
