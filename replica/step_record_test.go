@@ -95,6 +95,11 @@ func testLoop(x teller) {
 		}
 	}
 	x.wantNotice(x.View("loop1"), task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds}, "has changed loop1 since")
+	waited, err := x.WaitLoop(x.ctx, "reset", nil)
+	x.must(err)
+	if len(waited.Warnings) != 1 {
+		x.t.Errorf("WaitLoop has the warnings %q", waited.Warnings)
+	}
 }
 
 func testInterruptedLoop(x teller) {
@@ -116,4 +121,28 @@ func testInterruptedLoop(x teller) {
 	_, err = v.Undo(x.ctx, "stop")
 	x.must(err)
 	x.expect("n", []int{0, 0}, "stop0", "stop1")
+}
+
+func testEmptyUndo(x teller) {
+	v := x.group("empty0", "empty1")
+	for range 2 {
+		x.must(x.step(v, "empty", "n"))
+		_, err := v.Undo(x.ctx, "empty")
+		x.must(err)
+	}
+	if x.step(v, "broken", "panic(n)") == nil {
+		x.t.Fatal("the step succeeds")
+	}
+	_, err := v.Undo(x.ctx, "broken")
+	x.must(err)
+	x.fails(x.step(v, "broken", "n"), tasks.ErrConflict, "was undone")
+}
+
+func testGroupGrownAtTheFront(x teller) {
+	v := x.group("front0", "front1")
+	x.must(x.step(x.View("front1").WithMessages(), "front", "n++"))
+	for range 2 {
+		x.must(x.step(v, "front", "n++"))
+	}
+	x.must(x.step(v, "once", "if n != 1 { panic(n) }"))
 }

@@ -17,6 +17,7 @@ func TestSteps(t *testing.T) {
 		"all": testStepSubmitsAll, "messages": testStepMessages, "failure": testFailedMessage, "expiry": testExpiredMessage,
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
+		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
 		"overtaken": testOvertakenCell,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })

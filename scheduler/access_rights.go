@@ -171,7 +171,7 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *OpenStep:
 		return s.coversOpenStep(t, c)
 	case *ChangeStep:
-		return s.coversStep(t, c.ID)
+		return s.coversChangeStep(t, c)
 	case *OpenJob:
 		return firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
 	case *SealJob:

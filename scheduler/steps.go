@@ -92,6 +92,7 @@ type stepProgress struct {
 	holds   bool // it holds the attachments of task
 	ending  bool // its live and failed tasks are being removed
 	undone  bool
+	shared  bool // it can have tasks of other tokens than by
 
 	resumed    uint64 // counters.Order at the last resumption
 	resumeFrom uint64 // stepLink.sent of the next failed task that runs again; 0: none
@@ -144,11 +145,13 @@ func (x *stepRecord) positionsWith(flag memberFlags) (list []int) {
 	return list
 }
 
-// wakeSteps begins an entry with the steps whose time has come.
+// wakeSteps begins an entry with a portion of the steps whose time has come.
 func (s *State) wakeSteps() {
 	l := &s.steps
-	for len(l.byWake) > 0 && l.byWake[0].step.wake <= s.Clock {
+	var bytes uint64
+	for len(l.byWake) > 0 && l.byWake[0].step.wake <= s.Clock && bytes < s.portion() {
 		x := l.byWake[0].step
+		bytes += x.counted
 		l.setWake(x, 0)
 		x.checkAllGates()
 		l.changed(x, x.active)
@@ -161,6 +164,9 @@ func (s *State) advanceStep(x *stepRecord) {
 	x.pending = false
 	if s.steps.open[x.id] != x {
 		return
+	}
+	if isDue := x.wake != 0 && x.wake <= s.Clock; isDue && s.mayDo(stepping) {
+		x.checkAllGates() // an event has come before wakeSteps, and takes its place
 	}
 	if x.cells == 0 && x.active+clientPatience <= s.Clock {
 		x.seal()

@@ -64,8 +64,20 @@ func (s *State) openStep(c *OpenStep) Result {
 		return s.repeatLoop(c, x)
 	case c.Rounds > 0:
 		return refuse(Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
+	case s.movesSingleCell(c, x):
+		s.steps.reopen(x, s.Clock)
+		s.steps.remove(x)
+		return Result{Code: OK}
 	}
 	return s.repeatStep(c, x)
+}
+
+// movesSingleCell reports whether a finished step in one namespace is repeated with other names in
+// front. A record cannot move a cell, so the step continues without one, as after a single task.
+func (s *State) movesSingleCell(c *OpenStep, x *stepRecord) bool {
+	isSingle := x.alone && len(x.group) == 1
+	hasEnded := x.live == 0 && !x.holds
+	return isSingle && hasEnded && c.Watched && !c.Resume && slices.Index(c.Group, x.group[0]) > 0
 }
 
 // check checks the command without the state.
@@ -295,6 +307,7 @@ func (c *Submit) in(id, namespace string) *Submit {
 func (s *State) setStepTask(x *stepRecord, task *Submit) {
 	s.blobs.hold(task.Options.attached())
 	s.releaseCode(x)
+	x.shared = x.shared || x.by != s.access.actor
 	x.task, x.holds, x.by = task.asStepTask(), true, s.access.actor
 	s.steps.define(x)
 }
@@ -309,7 +322,7 @@ func (s *State) coversOpenStep(t *Token, c *OpenStep) Result {
 }
 
 // coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, have lost its token, or pass coversOpenTasks.
+// the step must also be its own, have lost its token, or be a plain one that passes coversOpenTasks.
 func (s *State) coversStep(t *Token, id string) Result {
 	x := s.steps.find(id)
 	if x == nil {
@@ -317,21 +330,34 @@ func (s *State) coversStep(t *Token, id string) Result {
 	}
 	_, owner := s.access.validToken(s.access.tokens.ownerOf(x.by), s.Clock)
 	isOrphan := x.by != "" && owner.Code != OK
-	if !t.seesStep(x) || (!t.SeesJob(x.by) && !isOrphan && !s.coversOpenTasks(t, x)) {
+	mayChange := t.SeesJob(x.by) || isOrphan || (!x.isLoop() && s.coversOpenTasks(t, x))
+	if !t.seesStep(x) || !mayChange {
 		return t.outside("step", id)
 	}
 	return Result{Code: OK}
 }
 
+// coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own step
+// can have messages beyond its patterns: a colleague's cell or a deployed method can send them.
+func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
+	r, x := s.coversStep(t, c.ID), s.steps.find(c.ID)
+	endsTasks := c.Change == UndoStep || c.Change == RemoveStep
+	if r.Code != OK || x == nil || !endsTasks {
+		return r
+	}
+	ownsAllTasks := t.SeesJob(x.by) && !x.shared
+	if !ownsAllTasks && !s.coversOpenTasks(t, x) {
+		return t.outside("all unfinished and failed tasks of step", c.ID)
+	}
+	return r
+}
+
 // maxCheckedFailures limits the records that coversOpenTasks reads.
 const maxCheckedFailures = 1000
 
-// coversOpenTasks reports whether a token applies to all live and failed tasks of a plain step. It
-// could then retry or remove each of them, so it may also resume or undo the step of a colleague.
+// coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
+// could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
 func (s *State) coversOpenTasks(token *Token, x *stepRecord) bool {
-	if x.isLoop() {
-		return false
-	}
 	list := s.failedInStep(x, 0, maxCheckedFailures+1)
 	if len(list) > maxCheckedFailures {
 		return false

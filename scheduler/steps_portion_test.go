@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -51,4 +53,31 @@ func TestSavedItemsComeInPortions(t *testing.T) {
 	s.refused(report("a-1/0"), Missing, "")
 	s.wait(1)
 	s.do(report("a-1/0"))
+}
+
+func TestStepsWakeInPortions(t *testing.T) {
+	s := newStepScene(t)
+	perEntry := s.smallPortion() / stepMemory
+	for i := range 3 * perEntry {
+		s.do(&OpenStep{ID: fmt.Sprint("idle", i), Group: trio})
+	}
+	s.do(&OpenStep{ID: "a", Group: trio})
+	s.cell("a", 0)
+	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
+	s.wait(clientPatience)
+	if open := len(s.state.steps.open); open < 2*perEntry {
+		t.Fatalf("one entry leaves only %d steps open", open)
+	}
+	s.cell("a", 1) // admits a portion of the messages
+	s.reload()
+	s.wait(1)
+	s.cell("a", 2) // an event at another gate, before the step has its turn to wake
+	for range 20 {
+		s.wait(1)
+		s.runHeads()
+	}
+	s.wantLog("c1", "> a"+strings.Repeat(" ac0", 100))
+	if open := len(s.state.steps.open); open > 0 {
+		t.Errorf("%d steps stay open", open)
+	}
 }

@@ -30,7 +30,7 @@ type StepDetails struct {
 	Changed   []int         // an undo must restore the namespace
 	Reset     []int         // it was set, restored or removed after the step had changed it
 	Obstacles []string      // by position: the reason against an undo, or empty
-	Failed    []*TaskRecord // the first failed and cancelled tasks of a loop
+	Failed    []*TaskRecord // the first failed and cancelled tasks; at most one of a plain step
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -93,6 +93,8 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	}
 	if x.failed > 0 {
 		v.Failed = s.failedInStep(x, 0, maxListedFailures)
+	} else if !x.isLoop() {
+		v.Failed = s.failedInStep(x, 0, 1)
 	}
 	return v
 }

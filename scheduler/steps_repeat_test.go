@@ -54,3 +54,35 @@ func TestStepOfAnotherToken(t *testing.T) {
 		s.want(want, s.web, &ChangeStep{ID: "a", Change: UndoStep})
 	}
 }
+
+func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
+	for _, way := range []string{"open", "resume", "orphan", "own"} {
+		s := newStepBank(t)
+		group := []string{"acct-1"}
+		d := logDelta(">")
+		s.want(OK, "", &Submit{ID: "init", Namespace: "acct-1", Kind: Patch, Body: d.Encode()})
+		opener, caller := s.ci, s.ci
+		switch way {
+		case "open":
+			opener = s.web
+		case "own": // the message has the token of the deployment
+			opener, caller = s.web, s.web
+		}
+		s.want(OK, opener, &OpenStep{ID: "a", Group: group})
+		cell := methodCall("a-0", "acct-1", "A.Tick", "")
+		cell.Step = "a"
+		s.want(OK, caller, cell)
+		if way == "resume" {
+			s.want(OK, s.web, &OpenStep{ID: "a", Group: group, Resume: true, Task: methodCall("", "", "A.Tick", "")})
+		}
+		s.send("a-0", methodCall("message", "acct-2", "A.Pay", ""))
+		s.report("message", Complete{Status: Permanent})
+		if way == "orphan" {
+			s.want(OK, "", &RemoveToken{s.ci})
+		}
+		s.want(Denied, s.web, &RemoveTask{ID: "message"})
+		s.want(Denied, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+		s.want(OK, "", &RemoveTask{ID: "message"})
+		s.want(OK, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+	}
+}

@@ -233,6 +233,7 @@ func (s *State) enterStep(t *TaskRecord) {
 		return
 	}
 	s.steps.count(t, 1)
+	x.shared = x.shared || t.By != x.by
 	if t.isCell() {
 		x.expect(int(t.link().sender), false)
 	}

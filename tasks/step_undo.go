@@ -37,6 +37,10 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	if err := v.checkUndo(x); err != nil {
 		return nil, err
 	}
+	hasOpenTasks := x.Cells+x.Messages > 0 || len(x.Failed) > 0
+	if x.Rounds == 0 && len(x.Changed) == 0 && !hasOpenTasks { // there is nothing to undo, so the ID stays usable
+		return []string{}, nil
+	}
 	if x, err = v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO); err != nil {
 		return nil, err
 	}
