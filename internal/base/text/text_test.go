@@ -61,8 +61,11 @@ func withText(f protoreflect.FieldDescriptor, s string) (out []proto.Message) {
 	switch {
 	case f.IsMap():
 		if f.MapValue().Kind() == protoreflect.StringKind {
-			m.Mutable(f).Map().Set(plain.MapKey(), text)
+			m.Mutable(f).Map().Set(f.MapKey().Default().MapKey(), text)
 			out = append(out, m)
+		}
+		if f.MapKey().Kind() != protoreflect.StringKind {
+			return out
 		}
 		m = dynamicpb.NewMessage(f.ContainingMessage())
 		value := plain
