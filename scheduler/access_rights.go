@@ -152,6 +152,8 @@ func rightFor(c Command) Right {
 }
 
 // coversCommand checks that the patterns of a token match everything that a command uses.
+//
+//nolint:gocyclo // one case for each command
 func (s *State) coversCommand(t *Token, c Command) Result {
 	switch c := c.(type) {
 	case *Submit:

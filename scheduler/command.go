@@ -635,6 +635,8 @@ func DecodeCommand(r *wire.Reader) (Command, error) {
 }
 
 // decodeCommand reads a command without an extension, after its type byte.
+//
+//nolint:gocyclo // one case for each type
 func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 	var c Command
 	switch t {

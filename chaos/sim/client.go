@@ -20,6 +20,8 @@ type request struct {
 }
 
 // inject executes one event of the plan.
+//
+//nolint:gocyclo // one case for each event
 func (w *world) inject(e *Event) {
 	w.record("-- %s", strings.Join(strings.Fields(e.String())[1:], " "))
 	if slices.Contains(faults, e.Do) {
