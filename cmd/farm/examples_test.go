@@ -86,7 +86,8 @@ func TestExamplesOfVerbs(t *testing.T) {
 				t.Errorf("%s: not an example of %s", line, path)
 			}
 			// The fake farm has the first feature level, and neither a search nor programs and commands.
-			needsLevel := path == "task remove" && slices.Contains(args, "--force")
+			purges := path == "task remove" && slices.Contains(args, "--force")
+			needsLevel := purges || slices.Contains(args, "--rounds")
 			needsSearch := slices.Contains(args, "unheard")
 			needsProcess := strings.Contains(line, " ./") || strings.Contains(line, " -- ")
 			if needsLevel || needsSearch || needsProcess || slices.Contains(readOnly, path) {
