@@ -32,7 +32,12 @@ var needed = map[string][]string{
 		"scheduler.OpenStep", "scheduler.ChangeStep", "scheduler.StepChange", "scheduler.SealStep", "scheduler.StopStep", "scheduler.UndoStep",
 		"scheduler.RemoveStep", "scheduler.UndoBody", "scheduler.Submit.Step", "scheduler.Complete.VotesToStop", "scheduler.StepInfo",
 		"scheduler.StepDetails", "scheduler.State.StepInfo", "scheduler.State.StepDetails", "scheduler.State.Loops", "scheduler.State.StepsIn",
-		"scheduler.State.RoundOf",
+		"scheduler.State.RoundOf", "scheduler.State.LoopWaitsFor",
+	},
+	"the command of the simulator searches histories of steps":   {"chaos/sim.Search.Steps"},
+	"the leader divides a bulk change by the bytes of its tasks": {"replica/apiconv.ChangesAtOnce"},
+	"the benchmark of the engines calls its programs as compiled Go too": {
+		"engine/bench/programs.Heat", "engine/bench/programs.Particles", "engine/bench/programs.Random",
 	},
 	"a worker tells a cell its place in a step, and reports its vote": {
 		"namespace.TaskInfo.Round", "namespace.TaskInfo.Group", "namespace.TaskInfo.Position", "namespace.RunResult.VotesToStop",
