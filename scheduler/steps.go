@@ -86,13 +86,12 @@ type stepProgress struct {
 	wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
 	lastChange uint64 // counters.Order at its last change of a member
 
-	alone   bool // the first cell has the ID of the step itself
-	watched bool // a client has waited for its messages
-	sealed  bool // the client submits no more cells for now
-	holds   bool // it holds the attachments of task
-	ending  bool // its live and failed tasks are being removed
-	undone  bool
-	shared  bool // it can have tasks of other tokens than by
+	alone  bool // the first cell has the ID of the step itself
+	sealed bool // the client submits no more cells for now
+	holds  bool // it holds the attachments of task
+	ending bool // its live and failed tasks are being removed
+	undone bool
+	shared bool // it can have tasks of other tokens than by
 
 	resumed    uint64 // counters.Order at the last resumption
 	resumeFrom uint64 // stepLink.sent of the next failed task that runs again; 0: none

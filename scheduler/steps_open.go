@@ -153,7 +153,6 @@ func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
 		s.setStepTask(x, c.Task)
 		return Result{Code: OK}
 	}
-	x.watched = c.Watched
 	for i := range x.group {
 		x.expect(i, true)
 	}
@@ -236,7 +235,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		x.group, x.members = c.Group, append(x.members, make([]memberFlags, more)...)
 		s.steps.define(x)
 	}
-	x.sealed, x.watched = false, x.watched || c.Watched
+	x.sealed = false
 	for i := range c.Group {
 		t := s.Task(x.cellID(0, i))
 		if t == nil && !c.Resume { // a cell that has expired or was removed runs again

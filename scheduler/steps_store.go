@@ -297,7 +297,7 @@ func (p *stepProgress) numbers() []*uint64 {
 }
 
 func (p *stepProgress) flags() []*bool {
-	return []*bool{&p.alone, &p.watched, &p.sealed, &p.holds, &p.ending, &p.undone, &p.stopping, &p.agreed, &p.refused, &p.shared}
+	return []*bool{&p.alone, &p.sealed, &p.holds, &p.ending, &p.undone, &p.stopping, &p.agreed, &p.refused, &p.shared}
 }
 
 func (x *stepRecord) record() []byte {

@@ -11,16 +11,15 @@ import (
 
 // stepLink makes a task a cell or a message of a step. The step of a live task is always open.
 type stepLink struct {
-	id      string
-	serial  uint64
-	wave    uint64 // 0 for a cell, and one more than its sender's for a message
-	sender  uint64 // position of the last member on its way; the own position of a cell
-	sent    uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
-	rank    uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
-	parent  uint64 // the rank of the task that has sent it
-	phase   linkPhase
-	inLoop  bool
-	watched bool // it has ended as a message for which a client has waited
+	id     string
+	serial uint64
+	wave   uint64 // 0 for a cell, and one more than its sender's for a message
+	sender uint64 // position of the last member on its way; the own position of a cell
+	sent   uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
+	rank   uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
+	parent uint64 // the rank of the task that has sent it
+	phase  linkPhase
+	inLoop bool
 
 	heldIndex heap.Position
 }
@@ -38,12 +37,12 @@ func (k *stepLink) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendString(b, k.id), k.serial)
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.wave), k.sender), k.sent)
 	b = wire.AppendUint(wire.AppendUint(b, k.rank), k.parent)
-	return wire.AppendBool(wire.AppendBool(append(b, byte(k.phase)), k.inLoop), k.watched)
+	return wire.AppendBool(append(b, byte(k.phase)), k.inLoop)
 }
 
 func readStepLink(r *wire.Reader) *stepLink {
 	return &stepLink{id: r.String(), serial: r.Uint(), wave: r.Uint(), sender: r.Uint(), sent: r.Uint(),
-		rank: r.Uint(), parent: r.Uint(), phase: linkPhase(r.Byte()), inLoop: r.Bool(), watched: r.Bool()}
+		rank: r.Uint(), parent: r.Uint(), phase: linkPhase(r.Byte()), inLoop: r.Bool()}
 }
 
 // link returns nil unless the task, which can be nil, belongs to a step.
@@ -259,7 +258,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 		return
 	}
 	s.steps.count(t, -1)
-	k.phase, k.watched = arriving, x.watched && !t.isCell()
+	k.phase = arriving
 	s.stepEvent(t)
 	position, isMember := x.positions[t.Namespace]
 	switch {

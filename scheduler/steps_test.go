@@ -309,14 +309,15 @@ func TestRoundIncludesReplies(t *testing.T) {
 	}
 }
 
-func TestWatchedMessageIsUnconfirmed(t *testing.T) {
-	for watched, want := range map[bool]source.Hearing{false: source.Unheard, true: source.Unconfirmed} {
+// Scripts for release 0.8 repair such a message with "farm task retry --all --state unheard".
+func TestWatchedMessageIsUnheard(t *testing.T) {
+	for _, watched := range []bool{false, true} {
 		s := newStepScene(t)
 		s.do(&OpenStep{ID: "a", Group: trio, Watched: watched})
 		s.cell("a", 0)
 		s.do(s.logReport("a-0", "c0"))
 		s.end("a-0/0", Permanent)
-		if got := s.state.Task("a-0/0").Hearing(); got != want {
+		if got := s.state.Task("a-0/0").Hearing(); got != source.Unheard {
 			t.Errorf("with watched = %v the failure is %v", watched, got)
 		}
 	}

@@ -65,9 +65,6 @@ func (t *TaskRecord) Hearing() source.Hearing {
 }
 
 func (t *TaskRecord) hearingOf(kind source.Failure) source.Hearing {
-	if k := t.link(); k != nil && k.watched {
-		return t.Source().HearingInStep(kind, t.isAwaited())
-	}
 	return t.Source().Hearing(kind, t.isAwaited())
 }
 

@@ -67,12 +67,6 @@ func (s Source) Hearing(f Failure, awaited bool) Hearing {
 	return h.other
 }
 
-// HearingInStep is Hearing for a message of a step whose client waits for its messages. That client
-// reports the failure, and its user may have repeated the step, so a retry could count twice.
-func (s Source) HearingInStep(f Failure, awaited bool) Hearing {
-	return max(s.Hearing(f, awaited), Unconfirmed)
-}
-
 // NeedsHearing reports whether farm would advise a retry unless it learns that a client has waited.
 func (s Source) NeedsHearing() bool {
 	return table[s].alone == unheard && table[s].awaited == unconfirmed
