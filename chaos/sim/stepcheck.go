@@ -30,7 +30,7 @@ type expectedStep struct {
 	tasks  []*expectedTask // that farm still has
 	loop   *expectedLoop   // nil in a plain step
 
-	watched, resumed, undone, removed bool
+	resumed, undone, removed bool
 
 	// These lists of a plain step have an element for each member.
 	cells     []*expectedTask
@@ -84,7 +84,7 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 	x := c.steps[cmd.ID]
 	if x == nil || x.removed {
 		n := len(cmd.Group)
-		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock, watched: cmd.Watched,
+		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
 			cells: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
 		if cmd.Rounds > 0 {
 			x.loop = &expectedLoop{}
@@ -134,7 +134,7 @@ func (c *checker) followCell(x *expectedStep, k *expectedTask, code scheduler.Co
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
 	k := &expectedTask{id: id, namespace: namespace, kind: scheduler.Run, work: w, queue: scheduler.DefaultQueue,
-		position: c.lastPosition, joinsLate: true, step: x, expectedHearing: c.newHearing(x.watched)}
+		position: c.lastPosition, joinsLate: true, step: x, expectedHearing: c.newHearing(false)}
 	c.addTask(k)
 	x.tasks = append(x.tasks, k)
 }
