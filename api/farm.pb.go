@@ -7399,6 +7399,7 @@ type Task struct {
 	Parent            string        `protobuf:"bytes,40,opt,name=parent,proto3" json:"parent,omitempty"`                                                  // task that submitted this one; empty if a client did
 	Source            string        `protobuf:"bytes,980,opt,name=source,proto3" json:"source,omitempty"`                                                 // why the task exists, such as client, schedule, timer or reply
 	UnusedStart       int64         `protobuf:"varint,981,opt,name=unused_start,json=unusedStart,proto3" json:"unused_start,omitempty"`                   // the start time of a task that has ended without an attempt
+	SentUnordered     bool          `protobuf:"varint,2300,opt,name=sent_unordered,json=sentUnordered,proto3" json:"sent_unordered,omitempty"`            // it has sent a message that no recorded step keeps behind its cells
 	Timer             string        `protobuf:"bytes,140,opt,name=timer,proto3" json:"timer,omitempty"`                                                   // name of a named timer
 	RepliesTo         string        `protobuf:"bytes,141,opt,name=replies_to,json=repliesTo,proto3" json:"replies_to,omitempty"`                          // for a reply: its request
 	Reply             string        `protobuf:"bytes,142,opt,name=reply,proto3" json:"reply,omitempty"`                                                   // for a request: its reply
@@ -7743,6 +7744,13 @@ func (x *Task) GetUnusedStart() int64 {
 		return x.UnusedStart
 	}
 	return 0
+}
+
+func (x *Task) GetSentUnordered() bool {
+	if x != nil {
+		return x.SentUnordered
+	}
+	return false
 }
 
 func (x *Task) GetTimer() string {
@@ -20123,7 +20131,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa0\x13\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xc8\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -20166,7 +20174,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bprogress\x18\x1e \x01(\v2\x11.farm.v1.ProgressR\bprogress\x12\x16\n" +
 	"\x06parent\x18( \x01(\tR\x06parent\x12\x17\n" +
 	"\x06source\x18\xd4\a \x01(\tR\x06source\x12\"\n" +
-	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12\x15\n" +
+	"\funused_start\x18\xd5\a \x01(\x03R\vunusedStart\x12&\n" +
+	"\x0esent_unordered\x18\xfc\x11 \x01(\bR\rsentUnordered\x12\x15\n" +
 	"\x05timer\x18\x8c\x01 \x01(\tR\x05timer\x12\x1e\n" +
 	"\n" +
 	"replies_to\x18\x8d\x01 \x01(\tR\trepliesTo\x12\x15\n" +

@@ -32,7 +32,7 @@ var needed = map[string][]string{
 		"scheduler.OpenStep", "scheduler.ChangeStep", "scheduler.StepChange", "scheduler.SealStep", "scheduler.StopStep", "scheduler.UndoStep",
 		"scheduler.RemoveStep", "scheduler.UndoBody", "scheduler.Submit.Step", "scheduler.Complete.VotesToStop", "scheduler.StepInfo",
 		"scheduler.StepDetails", "scheduler.State.StepInfo", "scheduler.State.StepDetails", "scheduler.State.Loops", "scheduler.State.StepsIn",
-		"scheduler.State.RoundOf", "scheduler.State.LoopWaitsFor",
+		"scheduler.State.RoundOf", "scheduler.State.LoopWaitsFor", "scheduler.TaskRecord.SentUnordered",
 	},
 	"the command of the simulator searches histories of steps":   {"chaos/sim.Search.Steps"},
 	"the leader divides a bulk change by the bytes of its tasks": {"replica/apiconv.ChangesAtOnce"},

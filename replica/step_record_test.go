@@ -130,19 +130,50 @@ func testEmptyUndo(x teller) {
 		_, err := v.Undo(x.ctx, "empty")
 		x.must(err)
 	}
-	if x.step(v, "broken", "panic(n)") == nil {
-		x.t.Fatal("the step succeeds")
+	for id, source := range map[string]string{"broken": "panic(n)", "sent": `farm.Send("empty0", "Divide")`} {
+		if x.step(v, id, source) == nil {
+			x.t.Fatal("the step succeeds")
+		}
+		_, err := v.Undo(x.ctx, id)
+		x.must(err)
 	}
-	_, err := v.Undo(x.ctx, "broken")
+	_, err := v.Step(x.ctx, tasks.Task{ID: "broken", Source: "n++"}, tasks.StepOptions{Resume: v})
 	x.must(err)
-	x.fails(x.step(v, "broken", "n"), tasks.ErrConflict, "was undone")
+	x.expect("n", []int{1, 1}, "empty0", "empty1")
+	x.fails(x.step(v, "sent", "n"), tasks.ErrConflict, "was undone") // its cells would not send again
 }
 
 func testGroupGrownAtTheFront(x teller) {
-	v := x.group("front0", "front1")
-	x.must(x.step(x.View("front1").WithMessages(), "front", "n++"))
+	v, alone := x.group("front0", "front1"), x.View("front1").WithMessages()
 	for range 2 {
+		x.must(x.step(alone, "front", "n++"))
 		x.must(x.step(v, "front", "n++"))
 	}
-	x.must(x.step(v, "once", "if n != 1 { panic(n) }"))
+	if x.step(alone, "mended", "panic(n)") == nil {
+		x.t.Fatal("the step succeeds")
+	}
+	_, err := v.Step(x.ctx, tasks.Task{ID: "mended", Source: "n++"}, tasks.StepOptions{Resume: v})
+	x.must(err)
+	x.expect("n", []int{2, 2}, "front0", "front1")
+	for _, id := range []string{"mended", "front"} {
+		_, err = v.Undo(x.ctx, id)
+		x.must(err)
+	}
+	x.expect("n", []int{0, 0}, "front0", "front1")
+}
+
+// A step has no record if a single task has begun it.
+func testUnorderedStep(x teller) {
+	v := x.group("loose0", "loose1")
+	for warnings, task := range []tasks.Task{{ID: "quiet", Source: "Pass(1)"}, {ID: "loose", Source: `farm.Send("loose1", "Add")`}} {
+		single := task
+		single.Namespace = "loose0"
+		_, err := x.Run(x.ctx, single)
+		x.must(err)
+		r, err := v.Step(x.ctx, task, tasks.StepOptions{})
+		x.must(err)
+		if len(r.Notices) != warnings {
+			x.t.Errorf("step %s has the notices %q", task.ID, r.Notices)
+		}
+	}
 }

@@ -18,7 +18,7 @@ func TestSteps(t *testing.T) {
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
-		"overtaken": testOvertakenCell,
+		"overtaken": testOvertakenCell, "unordered": testUnorderedStep,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
@@ -156,6 +156,7 @@ func testPartialResume(x teller) {
 	x.fails(err, tasks.ErrInvalid, "not succeeded here")
 	_, err = v.Step(x.ctx, tasks.Task{ID: "typo", Source: "n++"}, tasks.StepOptions{Resume: x.View("p0")})
 	x.fails(err, tasks.ErrNotFound, "check the ID")
+	x.fails(err, tasks.ErrNotFound, "forgets a task")
 }
 
 func testStepInGrownGroup(x teller) {

@@ -16,6 +16,7 @@ import (
 // farm may lack space for all at once. A loop is a step whose cells the farm creates, once a round.
 //
 //	steps_open.go    OpenStep begins, repeats or resumes a step
+//	steps_repeat.go  a plain step meets its command again
 //	steps_tasks.go   tasks join and leave their step
 //	steps_order.go   messages are held until they may run
 //	steps_loop.go    rounds
@@ -46,7 +47,7 @@ const (
 	cellSucceeded                         // only in a plain step
 	cellOvertaken                         // a message has succeeded before the cell
 	memberChanged                         // the step has changed it, and no undo has restored it
-	memberReset                           // it was set, restored or removed between two such changes
+	memberReset                           // it was set, restored or removed after such a change
 	memberVoted                           // it wants the loop to end after this round
 )
 
@@ -84,17 +85,22 @@ type stepProgress struct {
 	began      int64  // log times, like wake
 	active     int64  // of the last event
 	wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
-	lastChange uint64 // counters.Order at its last change of a member
+	lastChange uint64 // counters.Order when it last set memberChanged
 
-	alone  bool // the first cell has the ID of the step itself
+	alone   bool   // the step has begun in one namespace, whose cell has the ID of the step itself
+	aloneAt uint64 // the position of that cell, see withMovedCell
+
 	sealed bool // the client submits no more cells for now
 	holds  bool // it holds the attachments of task
 	ending bool // its live and failed tasks are being removed
-	undone bool
 	shared bool // it can have tasks of other tokens than by
 
+	undone   bool
+	tookBack bool   // the undo has taken back more than failed cells, so the ID cannot run again
+	undoneBy string // token of the last undo of a plain step
+
 	resumed    uint64 // counters.Order at the last resumption
-	resumeFrom uint64 // stepLink.sent of the next failed task that runs again; 0: none
+	resumeFrom uint64 // stepLink.sent of the next failed task to resume or remove; 0: none
 
 	rounds   uint64 // 0 in a plain step
 	round    uint64 // the newest that has begun, from 1
@@ -110,13 +116,16 @@ type stepProgress struct {
 
 func (x *stepRecord) isLoop() bool { return x.rounds > 0 }
 
+// isUndoneForGood reports whether a repeated step would skip cells whose work an undo has taken back.
+func (x *stepRecord) isUndoneForGood() bool { return x.undone && (x.tookBack || x.ending) }
+
 // cellID returns the ID of the cell for a position. In a loop, that cell belongs to the given round.
 // Its ID is never used again, because a late report must not pass for one of a later round.
 func (x *stepRecord) cellID(round uint64, position int) string {
 	switch {
 	case x.isLoop():
 		return x.id + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.serial, 36)
-	case x.alone && position == 0:
+	case x.alone && position == int(x.aloneAt):
 		return x.id
 	}
 	return group.TaskID(x.id, position)

@@ -53,8 +53,18 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
+		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.membersToRestore(x)) > 0
+		if !x.isLoop() {
+			x.undoneBy = s.access.actor
+		}
 	}
 	return Result{Code: OK}
+}
+
+// membersToRestore returns the positions of the existing namespaces that a step has changed.
+func (s *State) membersToRestore(x *stepRecord) []int {
+	isRemoved := func(position int) bool { return !s.namespaces.getOrEmpty(x.group[position]).Exists() }
+	return slices.DeleteFunc(x.positionsWith(memberChanged), isRemoved)
 }
 
 // stepChangeAllowed checks a command against its step, which can be nil.
@@ -122,24 +132,35 @@ func (s *State) endTasksOf(x *stepRecord) {
 			s.cancelTasksOf(x)
 			continue
 		}
-		failed := s.failedInStep(x, 0, failuresPerScan)
+		failed := s.failedInStep(x, x.resumeFrom, failuresPerScan)
 		for _, t := range failed {
 			s.spend(stepping, t)
-			if t.Source() == source.Request {
-				s.linkReply(s.tasks[t.tie().reply], t)
-			}
-			s.forgetFinished(t)
+			x.resumeFrom = t.link().sent + 1
+			s.removeFailed(x, t)
 		}
 		if len(failed) > 0 {
 			continue
 		}
-		x.ending, x.failed = false, 0
+		x.ending, x.failed, x.resumeFrom = false, 0, 0
 		if !x.undone {
 			s.releaseCode(x)
 			s.steps.remove(x)
 		}
 		return
 	}
+}
+
+// removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
+// undo's token stays, like the step's other changes outside its group.
+func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
+	if s.permitsWork(x.undoneBy, &RemoveTask{ID: t.ID}).Code != OK {
+		return
+	}
+	if t.Source() == source.Request {
+		s.linkReply(s.tasks[t.tie().reply], t)
+	}
+	x.tookBack = x.tookBack || !t.isCell()
+	s.forgetFinished(t)
 }
 
 // cancelTasksOf cancels a portion of the live tasks of a step, the newest first.

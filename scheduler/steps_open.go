@@ -54,7 +54,7 @@ func (s *State) openStep(c *OpenStep) Result {
 	switch {
 	case x == nil || (!c.Resume && s.hasLeftNothing(x)):
 		return s.beginStep(c, x)
-	case x.undone:
+	case x.isUndoneForGood():
 		return refuse(Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
 	case x.ending:
 		return refuse(Conflict, "loop %s is being removed: try again", c.ID)
@@ -64,24 +64,13 @@ func (s *State) openStep(c *OpenStep) Result {
 		return s.repeatLoop(c, x)
 	case c.Rounds > 0:
 		return refuse(Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
-	case s.movesSingleCell(c, x):
-		s.steps.reopen(x, s.Clock)
-		s.steps.remove(x)
-		return Result{Code: OK}
 	}
 	return s.repeatStep(c, x)
 }
 
-// movesSingleCell reports whether a finished step in one namespace is repeated with other names in
-// front. A record cannot move a cell, so the step continues without one, as after a single task.
-func (s *State) movesSingleCell(c *OpenStep, x *stepRecord) bool {
-	isSingle := x.alone && len(x.group) == 1
-	hasEnded := x.live == 0 && !x.holds
-	return isSingle && hasEnded && c.Watched && !c.Resume && slices.Index(c.Group, x.group[0]) > 0
-}
-
 // check checks the command without the state.
 func (c *OpenStep) check(level uint64) Result {
+	takesTask := c.Rounds > 0 || c.Resume
 	switch {
 	case !validID(c.ID, level):
 		return refuse(Invalid, "invalid step ID %.200q", c.ID)
@@ -91,7 +80,7 @@ func (c *OpenStep) check(level uint64) Result {
 		return refuse(Invalid, "the loop has %d rounds, the limit is %d", c.Rounds, maxRounds)
 	case c.Rounds > 0 && !c.Task.suitsLoop():
 		return refuse(Invalid, "a loop needs a cell or method without a job, unique key, start time, deadline or dependency")
-	case c.Task != nil && (c.Task.Kind != Run || (c.Rounds == 0 && !c.Resume)):
+	case c.Task != nil && !takesTask, c.Task != nil && c.Task.Kind != Run:
 		return refuse(Invalid, "only a loop or a resumed step has a task")
 	}
 	seen := make(map[string]bool, len(c.Group))
@@ -120,7 +109,7 @@ func (c *Submit) suitsLoop() bool {
 // hasLeftNothing reports whether all cells of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
 func (s *State) hasLeftNothing(x *stepRecord) bool {
-	if x.isLoop() || x.undone || x.live > 0 || x.holds {
+	if x.isLoop() || x.isUndoneForGood() || x.live > 0 || x.holds {
 		return false
 	}
 	for i := range x.group {
@@ -191,7 +180,10 @@ func (s *State) claimIDs(c *OpenStep, x *stepRecord) Result {
 		return Result{Code: Duplicate}
 	}
 	for i := range x.group {
-		switch t := s.Task(x.cellID(0, i)); {
+		id := x.cellID(0, i)
+		switch t := s.Task(id); {
+		case s.steps.hasOpenLoop(id):
+			return takenByLoop(id)
 		case t.isOfOtherStep(c.ID):
 			return takenByStep(t)
 		case t != nil:
@@ -209,52 +201,15 @@ func takenByStep(t *TaskRecord) Result {
 	return refuse(Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
 }
 
-// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end,
-// and a name can change where the step has left nothing, as after a typo.
-func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
-	more := len(c.Group) - len(x.group)
-	for i, name := range c.Group[:min(len(c.Group), len(x.group))] {
-		if name != x.group[i] && (more < 0 || !s.isVacant(x, i)) {
-			return refuse(Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
-				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
-		}
-	}
-	for i := range c.Group {
-		if i < len(x.members) && x.members[i]&cellSucceeded != 0 {
-			continue
-		}
-		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
-			return takenByStep(t)
-		}
-	}
-	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
-		return r
-	}
-	s.steps.reopen(x, s.Clock)
-	if more >= 0 && !slices.Equal(c.Group, x.group) {
-		x.group, x.members = c.Group, append(x.members, make([]memberFlags, more)...)
-		s.steps.define(x)
-	}
-	x.sealed = false
-	for i := range c.Group {
-		t := s.Task(x.cellID(0, i))
-		if t == nil && !c.Resume { // a cell that has expired or was removed runs again
-			x.members[i] &^= cellSucceeded
-		}
-		if x.members[i]&cellSucceeded == 0 {
-			x.expect(i, t == nil || (c.Resume && (t.State == Failed || t.State == Cancelled)))
-		}
-	}
-	if c.Task != nil {
-		s.setStepTask(x, c.Task)
-		x.beginResume(s.Order)
-	}
-	return Result{Code: OK}
+// hasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that ID,
+// because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
+func (l *stepStore) hasOpenLoop(id string) bool {
+	x := l.open[id]
+	return x != nil && x.isLoop()
 }
 
-// isVacant reports whether nothing of a plain step refers to a position.
-func (s *State) isVacant(x *stepRecord, position int) bool {
-	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+func takenByLoop(id string) Result {
+	return refuse(Conflict, "%s is the ID of a loop: repeat the loop's command with --rounds (Rounds), or use another ID for other work", id)
 }
 
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
@@ -271,11 +226,14 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
 	case x.agreed, x.hasSucceeded() && c.Rounds == x.rounds, x.needsRepair() && !c.Resume:
 		return Result{Code: Duplicate}
+	case s.Task(x.id) != nil: // it has come while the loop was closed
+		return refuse(Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.id)
 	}
 	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
 		return r
 	}
 	s.steps.reopen(x, s.Clock)
+	s.namespaces.markResets(x)
 	x.rounds, x.stopping = c.Rounds, false
 	if isAtRest {
 		x.refusal, x.refused = "", false
@@ -329,26 +287,33 @@ func (s *State) coversStep(t *Token, id string) Result {
 	}
 	_, owner := s.access.validToken(s.access.tokens.ownerOf(x.by), s.Clock)
 	isOrphan := x.by != "" && owner.Code != OK
-	mayChange := t.SeesJob(x.by) || isOrphan || (!x.isLoop() && s.coversOpenTasks(t, x))
-	if !t.seesStep(x) || !mayChange {
-		return t.outside("step", id)
+	isOwn := t.SeesJob(x.by) || isOrphan
+	switch {
+	case !t.seesStep(x):
+	case isOwn, !x.isLoop() && s.coversOpenTasks(t, x):
+		return Result{Code: OK}
 	}
-	return Result{Code: OK}
+	return t.outside("step", id)
 }
 
 // coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own step
 // can have messages beyond its patterns: a colleague's cell or a deployed method can send them.
+// The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
 func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
-	r, x := s.coversStep(t, c.ID), s.steps.find(c.ID)
+	x := s.steps.find(c.ID)
 	endsTasks := c.Change == UndoStep || c.Change == RemoveStep
-	if r.Code != OK || x == nil || !endsTasks {
-		return r
+	if x == nil || !endsTasks || !t.seesStep(x) {
+		return s.coversStep(t, c.ID)
 	}
-	ownsAllTasks := t.SeesJob(x.by) && !x.shared
-	if !ownsAllTasks && !s.coversOpenTasks(t, x) {
+	switch ownsAllTasks := t.SeesJob(x.by) && !x.shared; {
+	case ownsAllTasks, !x.isLoop() && s.coversLiveTasks(t, x):
+		return Result{Code: OK}
+	case !x.isLoop():
+		return t.outside("all unfinished tasks of step", c.ID)
+	case !s.coversOpenTasks(t, x):
 		return t.outside("all unfinished and failed tasks of step", c.ID)
 	}
-	return r
+	return s.coversStep(t, c.ID)
 }
 
 // maxCheckedFailures limits the records that coversOpenTasks reads.
@@ -357,14 +322,16 @@ const maxCheckedFailures = 1000
 // coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
 // could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
 func (s *State) coversOpenTasks(token *Token, x *stepRecord) bool {
-	list := s.failedInStep(x, 0, maxCheckedFailures+1)
-	if len(list) > maxCheckedFailures {
-		return false
-	}
-	if x.live > 0 {
-		list = append(list, s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })...)
-	}
-	return !slices.ContainsFunc(list, func(t *TaskRecord) bool { return token.CoversTask(t).Code != OK })
+	failed := s.failedInStep(x, 0, maxCheckedFailures+1)
+	return len(failed) <= maxCheckedFailures && token.coversTasks(failed) && s.coversLiveTasks(token, x)
+}
+
+func (s *State) coversLiveTasks(token *Token, x *stepRecord) bool {
+	return x.live == 0 || token.coversTasks(s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x }))
+}
+
+func (t *Token) coversTasks(list []*TaskRecord) bool {
+	return !slices.ContainsFunc(list, func(task *TaskRecord) bool { return t.CoversTask(task).Code != OK })
 }
 
 // seesStep reports whether a token applies to all cells of a step. nil sees all steps.

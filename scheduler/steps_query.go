@@ -10,7 +10,7 @@ type StepInfo struct {
 	Began, Active int64   // log times
 	Cells         int     // live ones, like Messages
 	Messages      int
-	Undone        bool
+	Undone        bool // its ID cannot run again
 
 	// These fields describe a loop.
 	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
@@ -47,7 +47,7 @@ func (s *State) StepInfo(id string, token *Token) *StepInfo {
 
 func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
-		Cells: x.cells, Messages: x.live - x.cells, Undone: x.undone,
+		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(),
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x)}
 }
@@ -81,12 +81,10 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		return nil
 	}
 	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
-	for i, flags := range x.members {
+	v.Changed = s.membersToRestore(x)
+	for i := range x.members {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
-		if flags&memberChanged != 0 && s.namespaces.getOrEmpty(x.group[i]).Exists() {
-			v.Changed = append(v.Changed, i)
-		}
 		if s.namespaces.wasReset(x, i) {
 			v.Reset = append(v.Reset, i)
 		}

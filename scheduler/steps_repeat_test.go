@@ -50,8 +50,10 @@ func TestStepOfAnotherToken(t *testing.T) {
 		s.want(OK, s.ci, cell)
 		s.send("a-0", methodCall("message", receiver, "A.Pay", ""))
 		s.want(want, s.web, &OpenStep{ID: "a", Group: group, Resume: true})
+		s.want(map[Code]Code{OK: Conflict, Denied: Denied}[want], s.web, &ChangeStep{ID: "a", Change: UndoStep})
 		s.report("message", Complete{Status: Permanent})
-		s.want(want, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+		s.want(OK, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+		s.want(map[Code]Code{OK: NotFound, Denied: OK}[want], "", &Retry{ID: "message"})
 	}
 }
 
@@ -81,8 +83,31 @@ func TestUndoOfSharedStepStaysWithinThePatterns(t *testing.T) {
 			s.want(OK, "", &RemoveToken{s.ci})
 		}
 		s.want(Denied, s.web, &RemoveTask{ID: "message"})
-		s.want(Denied, s.web, &ChangeStep{ID: "a", Change: UndoStep})
-		s.want(OK, "", &RemoveTask{ID: "message"})
-		s.want(OK, s.web, &ChangeStep{ID: "a", Change: UndoStep})
+		for _, token := range []string{s.web, ""} {
+			s.want(OK, token, &ChangeStep{ID: "a", Change: UndoStep})
+			if stays := s.state.Task("message") != nil; stays != (token == s.web) {
+				t.Errorf("%s: after the undo of token %q, the message has stays=%t", way, token, stays)
+			}
+		}
 	}
+}
+
+func TestLiveStepGrowsAtTheFront(t *testing.T) {
+	s := newStepScene(t)
+	alone := &OpenStep{ID: "a", Group: trio[2:], Watched: true}
+	s.do(alone)
+	s.do(&Submit{ID: "a", Namespace: "c2", Kind: Run, Body: []byte("a"), Step: "a"})
+	s.do(&OpenStep{ID: "a", Group: trio, Watched: true})
+	s.reload()
+	s.end("a", Permanent)
+	s.do(&Retry{ID: "a"})
+	s.do(s.logReport("a", trio...))
+	s.do(alone)
+	s.cell("a", 0)
+	s.cell("a", 1)
+	s.runHeads()
+	for _, name := range trio {
+		s.wantLog(name, "> a ac2")
+	}
+	s.refused(&OpenStep{ID: "a", Group: []string{"c0", "new", "c1", "c2"}, Watched: true}, Conflict, "belongs to c1")
 }

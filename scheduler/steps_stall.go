@@ -27,7 +27,8 @@ func (s *State) describeWaveBlock(x *stepRecord) string {
 }
 
 // LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".
-func (s *State) LoopWaitsFor(id string) string {
+// The token can be nil.
+func (s *State) LoopWaitsFor(id string, token *Token) string {
 	x := s.steps.open[id]
 	if x == nil || !x.isLoop() {
 		return ""
@@ -38,9 +39,18 @@ func (s *State) LoopWaitsFor(id string) string {
 		if s.steps.of(t) != x {
 			continue
 		}
-		if reason := reasons.Of(t); reason.Stuck {
+		switch reason := reasons.Of(t); {
+		case !reason.Stuck:
+		case token.hides(t):
+			return "a task to which the token does not apply cannot start; ask an administrator"
+		default:
 			return fmt.Sprintf("task %s waits for %s; %s", t.ID, reason.Text, reason.Remedy)
 		}
 	}
 	return ""
+}
+
+// hides reports whether a task is beyond the patterns of a token, which can be nil.
+func (t *Token) hides(task *TaskRecord) bool {
+	return t != nil && !t.Unrestricted() && t.CoversTask(task).Code != OK
 }

@@ -170,18 +170,30 @@ func (l *stepStore) remove(x *stepRecord) {
 // close moves a step to the disk.
 func (l *stepStore) close(x *stepRecord, now int64) {
 	l.unload(x)
-	x.wake = now + Retention
-	if x.isLoop() {
-		x.wake = now + MaxKeep
-	}
+	x.wake = now + x.keep()
 	b := x.record()
 	size := uint64(closedStepOverhead + len(b) + len(l.rec.Get(stepGroupPrefix+x.id)))
 	l.rec.Put(closedStepPrefix+x.id, b)
 	l.rec.Put(x.expiryKey(), wire.AppendUint([]byte{recordVersion}, size))
 	total := &l.closed[x.class()]
 	total.bytes += size
-	total.next = cmp.Or(total.next, x.wake)
+	total.next = min(cmp.Or(total.next, x.wake), x.wake)
 	l.storeTotals()
+}
+
+// stoppedLoopKeep is so long that only maxClosedStepBytes displaces a stopped loop. farm has told the
+// user that the same command continues the loop, and that command would start again with round 1.
+const stoppedLoopKeep = 50 * 365 * 24 * 3600 * second
+
+// keep returns the time for which the farm remembers a closed step.
+func (x *stepRecord) keep() int64 {
+	switch {
+	case !x.isLoop():
+		return Retention
+	case x.undone || x.hasSucceeded():
+		return MaxKeep
+	}
+	return stoppedLoopKeep
 }
 
 func (x *stepRecord) class() byte {
@@ -293,16 +305,17 @@ func (l *stepStore) load(b []byte) error {
 
 // numbers and flags return fields in the order of the record.
 func (p *stepProgress) numbers() []*uint64 {
-	return []*uint64{&p.serial, &p.lastChange, &p.resumed, &p.resumeFrom, &p.rounds, &p.round, &p.done, &p.created, &p.wave, &p.failed}
+	return []*uint64{&p.serial, &p.lastChange, &p.resumed, &p.resumeFrom, &p.rounds, &p.round, &p.done, &p.created, &p.wave, &p.failed, &p.aloneAt}
 }
 
 func (p *stepProgress) flags() []*bool {
-	return []*bool{&p.alone, &p.sealed, &p.holds, &p.ending, &p.undone, &p.stopping, &p.agreed, &p.refused, &p.shared}
+	return []*bool{&p.alone, &p.sealed, &p.holds, &p.ending, &p.undone, &p.stopping, &p.agreed, &p.refused, &p.shared, &p.tookBack}
 }
 
 func (x *stepRecord) record() []byte {
 	b := wire.AppendString([]byte{recordVersion}, x.id)
 	b = wire.AppendString(wire.AppendString(b, x.by), x.refusal)
+	b = wire.AppendString(b, x.undoneBy)
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, x.began), x.active), x.wake)
 	for _, n := range x.numbers() {
 		b = wire.AppendUint(b, *n)
@@ -320,7 +333,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 		return nil, &VersionError{"step record", v, recordVersion}
 	}
 	x = &stepRecord{id: r.String()}
-	x.by, x.refusal = r.String(), r.String()
+	x.by, x.refusal, x.undoneBy = r.String(), r.String(), r.String()
 	x.began, x.active, x.wake = r.Int(), r.Int(), r.Int()
 	for _, n := range x.numbers() {
 		*n = r.Uint()

@@ -134,8 +134,17 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		if x.isLoop() {
 			x.lendOptions(t)
 		}
+	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
+		mayBeCell := parent.Parent == "" && parent.Namespace != ""
+		if mayBeCell && t.Namespace != parent.Namespace && !t.startsLate() {
+			parent.options().sentUnordered = true
+		}
 	}
 }
+
+// SentUnordered reports whether a client's task outside a recorded step has sent a message out of
+// its namespace. If the task is a cell of a step without a record, that message can overtake a cell.
+func (t *TaskRecord) SentUnordered() bool { return t.Options != nil && t.Options.sentUnordered }
 
 func (x *stepRecord) newLink(wave, sender, sent uint64) *stepLink {
 	return &stepLink{id: x.id, serial: x.serial, wave: wave, sender: sender, sent: sent, inLoop: x.isLoop()}
@@ -208,14 +217,15 @@ func (s *State) stepAllowsRetry(t *TaskRecord) Result {
 	return Result{Code: OK}
 }
 
-// rejoinStep opens the step of a failed task that runs again. If that step has expired, the task has none.
+// rejoinStep opens the step of a failed task that runs again. If that step has expired or was
+// undone, the task has none.
 func (s *State) rejoinStep(t *TaskRecord) {
 	k := t.link()
 	if k == nil {
 		return
 	}
 	x := s.steps.find(k.id)
-	if x == nil || x.serial != k.serial {
+	if x == nil || x.serial != k.serial || x.undone {
 		t.Options.step = nil
 		return
 	}
@@ -234,7 +244,7 @@ func (s *State) enterStep(t *TaskRecord) {
 	s.steps.count(t, 1)
 	x.shared = x.shared || t.By != x.by
 	if t.isCell() {
-		x.expect(int(t.link().sender), false)
+		x.expect(x.positions[t.Namespace], false)
 	}
 	s.stepEvent(t)
 }
@@ -246,7 +256,7 @@ func (s *State) stepEvent(t *TaskRecord) {
 		return
 	}
 	if t.isCell() && !x.isLoop() {
-		x.gates = append(x.gates, int(t.link().sender))
+		x.gates = append(x.gates, x.positions[t.Namespace])
 	}
 	s.steps.changed(x, s.Clock)
 }

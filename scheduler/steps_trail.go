@@ -166,14 +166,14 @@ func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
 	if !isMember {
 		return false
 	}
-	x.lastChange = s.Order
 	if x.members[position]&memberChanged != 0 {
-		if !n.hasTrail {
+		if !n.hasTrail || l.since > x.lastChange {
 			x.members[position] |= memberReset
 		}
 		return l.newest().serial == x.serial
 	}
 	x.members[position] |= memberChanged
+	x.lastChange = s.Order
 	if !n.hasTrail {
 		l.since = s.Order
 	}
@@ -320,4 +320,14 @@ func (d *namespaceStore) wasReset(x *stepRecord, position int) bool {
 		return false
 	}
 	return flags&memberReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
+}
+
+// markResets stores the results of wasReset before a step continues. Its first change of another
+// member would raise lastChange, and hide a set after which another step has begun a new trail.
+func (d *namespaceStore) markResets(x *stepRecord) {
+	for position := range x.members {
+		if d.wasReset(x, position) {
+			x.members[position] |= memberReset
+		}
+	}
 }

@@ -158,6 +158,8 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 		return s.sameWork(c, b)
 	case there: // with a derived ID, the existing task does different work
 		return refuse(Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
+	case s.steps.hasOpenLoop(c.ID):
+		return takenByLoop(c.ID)
 	}
 	r := s.submitAllowed(c, t, b)
 	u := c.Options.unique()

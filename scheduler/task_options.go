@@ -79,6 +79,7 @@ const (
 	optExpired     = 199
 	optTie         = 200
 	optStep        = 205
+	optUnordered   = 206
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240

@@ -16,6 +16,7 @@ type runState struct {
 	ownMessage     bool            // a method has sent the task to its own namespace, see task_messages.go
 	startsLate     bool            // the task has had a delay or a start time, see TaskRecord.startsLate
 	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
+	sentUnordered  bool            // see TaskRecord.SentUnordered
 	postponed      bool            // the worker must repeat its report, see postponeReport
 	messageIndex   int32           // index in State.messages; not stored
 	origin         string          // see task_origin.go
@@ -52,6 +53,9 @@ func (o *runState) writeOfMessage(w *optionWriter) {
 	}
 	if o.step != nil {
 		w.put(optStep, o.step.append(w.room[:0]))
+	}
+	if o.sentUnordered {
+		w.put(optUnordered, nil)
 	}
 }
 
@@ -103,6 +107,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.origin = r.String()
 	case optExpired:
 		o.expiredMessage = true
+	case optUnordered:
+		o.sentUnordered = true
 	case optStep:
 		o.step = readStepLink(r)
 	case optTie:
@@ -122,7 +128,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 // none reports whether the record needs no field. Those that it omits occur only beside an option.
 func (o *runState) none() bool {
 	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
-	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil
+	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed
 	ofFiles := o.released || o.files != nil
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil

@@ -14,6 +14,9 @@ func (s *State) submit(c *Submit, by string) Result {
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
+	if s.steps.hasOpenLoop(c.ID) {
+		return takenByLoop(c.ID)
+	}
 	s.makeWayFor(c)
 	if s.comesTooEarly(c) {
 		return refuse(NotFound, "the task must follow another one, which does not exist")

@@ -389,6 +389,8 @@ type Info struct {
 	DuplicateSubtasks map[string]string
 
 	encoded []byte // exact result of a call with encoded arguments
+
+	sentUnordered bool // see cellTimes
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -449,6 +451,7 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
+	i.sentUnordered = t.GetSentUnordered()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())

@@ -206,9 +206,10 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 	return x, nil
 }
 
-// refuseSecondLoop returns ErrConflict if a loop would begin rounds among those of another one. A
-// loop outlives its client, so a killed command without an ID would otherwise run twice at once when
-// the user repeats it. A restarted script can still pass its earlier loops, which run nothing.
+// refuseSecondLoop returns ErrConflict if another loop is in the middle of a round in the view.
+// A loop outlives its client. If a user kills a command without --id and starts it again, two loops
+// would advance the same namespaces. A finished loop runs nothing, so it is not refused: a
+// restarted script must get past its finished loops to reach the running one.
 func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) error {
 	m, err := v.Messages(ctx)
 	if err != nil || len(m.Loops) == 0 || slices.Contains(m.Loops, id) {

@@ -76,6 +76,7 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	s.run(ctx)
 	s.seal(ctx)
 	s.warnIfOvertaken(ctx, began)
+	s.notices = append(s.notices, s.times.warnings()...)
 	report, err := s.report()
 	if !v.messages {
 		return report, err

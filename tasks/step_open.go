@@ -120,14 +120,16 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 		}
 	}
 	if !v.messages {
-		_, err = s.c.conn.Do(ctx, openStepCall(q), false)
+		r, err := s.c.conn.Do(ctx, openStepCall(q), false)
+		s.takeIDs(r.GetStep())
 		return err
 	}
 	t := s.task
 	if t.Source == "" && t.Call == "" { // Prepare supplies the code, which messages do not need
 		t.Source, t.Program = "0", nil
 	}
-	_, err = s.c.openWithTask(ctx, q, t)
+	x, err = s.c.openWithTask(ctx, q, t)
+	s.takeIDs(x)
 	return err
 }
 
@@ -145,11 +147,22 @@ func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *
 func (s *step) follow(x *api.Step) {
 	s.isRecorded = true
 	s.isRepeated = len(x.Succeeded) > 0
-	s.all[0].id = x.Tasks[0] // only this one can differ
+	s.takeIDs(x)
 	if len(x.Succeeded) > 0 && s.options.Resume == nil {
 		s.notices = append(s.notices, fmt.Sprintf("step %s has already run in %s, and does not run there again", x.Id, someNamespaces(x, x.Succeeded)))
 	}
 	s.notices = append(s.notices, stepWarnings(x)...)
+}
+
+// takeIDs finds the task that has the ID of the step itself. All other IDs follow from their
+// positions. The record can be nil.
+func (s *step) takeIDs(x *api.Step) {
+	alone := slices.Index(x.GetTasks(), s.task.ID)
+	for _, m := range s.all {
+		if alone >= 0 && m.namespace == x.Namespaces[alone] {
+			m.id = s.task.ID
+		}
+	}
 }
 
 // stepWarnings returns a warning if the effect of a repeated step may be gone.
@@ -231,7 +244,8 @@ func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
 	case err != nil:
 		return err
 	case t == nil && isLeftOut && !s.task.expiresEarly():
-		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, m.id)
+		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume) "+
+			"if the step has not run there; the farm forgets a task after 7 days", ErrNotFound, m.id)
 	case t == nil:
 	case t.Namespace != m.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",

@@ -37,6 +37,7 @@ type step struct {
 	isRepeated bool     // cells have succeeded in an earlier call
 	opening    *opening // nil unless the cells can overtake that request
 	notices    []string
+	times      cellTimes
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
 	isSlow   atomic.Bool   // see takeRoom
@@ -224,6 +225,7 @@ func (s *step) progress(ended int, messages Messages) {
 }
 
 func (s *step) deliver(m *member) {
+	s.times.add(m.info, s.task.Delay)
 	if s.options.Result != nil {
 		s.options.Result(m.namespace, m.info, m.err)
 	}

@@ -37,12 +37,12 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	if err := v.checkUndo(x); err != nil {
 		return nil, err
 	}
-	hasOpenTasks := x.Cells+x.Messages > 0 || len(x.Failed) > 0
-	if x.Rounds == 0 && len(x.Changed) == 0 && !hasOpenTasks { // there is nothing to undo, so the ID stays usable
-		return []string{}, nil
-	}
 	if x, err = v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO); err != nil {
 		return nil, err
+	}
+	if len(x.Failed) > 0 && x.Failed[0].Id == "" {
+		tellOrWarn(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
+			"to remove them, repeat the undo with a stronger token", x.Id)
 	}
 	plans := make([]*api.RestoreNamespace, len(x.Namespaces))
 	for _, i := range x.Changed {

@@ -31,6 +31,7 @@ type expectedStep struct {
 	loop   *expectedLoop   // nil in a plain step
 
 	resumed, undone, removed bool
+	tookBack                 bool // an undo has taken back more than failed cells
 
 	// These lists of a plain step have an element for each member.
 	cells     []*expectedTask
@@ -39,6 +40,9 @@ type expectedStep struct {
 }
 
 func (x *expectedStep) isGivenUp() bool { return x.undone || x.removed }
+
+// hasLeftNothing reports whether an undo has freed the ID, because all cells had failed.
+func (x *expectedStep) hasLeftNothing() bool { return x.undone && !x.tookBack && len(x.tasks) == 0 }
 
 func (x *expectedStep) unfinished() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool { return k.final != 0 })
@@ -82,7 +86,7 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 		c.w.fail("replicas", "farm opens step %s at level %d", cmd.ID, c.state.Level)
 	}
 	x := c.steps[cmd.ID]
-	if x == nil || x.removed {
+	if x == nil || x.removed || (x.hasLeftNothing() && !cmd.Resume) {
 		n := len(cmd.Group)
 		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
 			cells: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
@@ -92,9 +96,10 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 		c.steps[x.id] = x
 		c.allSteps = append(c.allSteps, x)
 	}
-	if x.undone {
+	if x.tookBack {
 		c.w.fail("undo", "the undone step %s is open again", x.id)
 	}
+	x.undone = false
 	x.resumed = x.resumed || cmd.Resume
 	if x.loop != nil {
 		x.loop.rounds, x.loop.stopped = int(cmd.Rounds), false
@@ -230,6 +235,9 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 		c.spent = append(c.spent, k.id)
 	case !x.isGivenUp() || k.final == scheduler.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)
+	}
+	if position := slices.Index(k.step.cells, k); position >= 0 {
+		k.step.cells[position] = nil
 	}
 	delete(c.tasks, k.id)
 	delete(c.checkpoints.newest, k.id)

@@ -61,6 +61,9 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 		c.w.fail("undo", "farm undoes step %s in the members %v, want %v and possible=%t", x.id, got, changed, isPossible)
 	}
 	x.undone, x.removed = true, false
+	endsMessage := slices.ContainsFunc(x.failures(), func(k *expectedTask) bool { return k.work.op != opCell })
+	endsWork := x.loop != nil || len(x.unfinished()) > 0 || endsMessage
+	x.tookBack = x.tookBack || endsWork || len(changed) > 0
 	for _, position := range changed {
 		id := fmt.Sprint("undo", len(c.undoes))
 		c.undoes[id] = x

@@ -89,7 +89,7 @@ func showStep(id string, details bool, by string) View {
 			v = stepWithDetails(x, token)
 		}
 		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
-			v.Problem = s.LoopWaitsFor(v.Id)
+			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
 	}

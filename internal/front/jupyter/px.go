@@ -95,6 +95,8 @@ func (r *run) parallel(s step) error {
 		}
 		options.Prepare, options.Rounds = nil, o.rounds
 		options.Watch = func(l *tasks.Loop) { bar.set(int64(l.Done), int64(l.Rounds), view.LoopProgress(l)) }
+	} else if err := r.warnOfLoop(targets); err != nil {
+		return err
 	}
 	report, err := group.Step(r.work, task, options)
 	if report == nil {
@@ -175,6 +177,15 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 // warnOfMessages warns if the variables of the targets may lack the effects of messages.
 func (r *run) warnOfMessages(targets []string) error {
 	warning, err := view.MessageWarning(r.work, r.conn.View(targets...), "%%px")
+	if warning != "" {
+		r.io.Message("%s", warning)
+	}
+	return err
+}
+
+// warnOfLoop warns before a step runs among the tasks of a loop.
+func (r *run) warnOfLoop(targets []string) error {
+	warning, err := view.LoopWarning(r.work, r.conn, targets)
 	if warning != "" {
 		r.io.Message("%s", warning)
 	}

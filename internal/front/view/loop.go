@@ -1,8 +1,10 @@
 package view
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"farm/tasks"
@@ -67,4 +69,24 @@ func LoopSummary(l *tasks.Loop) string {
 		return fmt.Sprintf("loop %s will stop after round %d of %d", l.ID, l.Done+1, l.Rounds)
 	}
 	return fmt.Sprintf("loop %s runs round %d of %d", l.ID, l.Done+1, l.Rounds)
+}
+
+// LoopWarning returns one line for a user who runs other code in the namespaces of a running or
+// failed loop, or "". Like MessageWarning, it fails only if the farm does not answer.
+func LoopWarning(ctx context.Context, c *tasks.Client, names []string) (string, error) {
+	loops, err := c.Loops(ctx)
+	if errors.Is(err, tasks.ErrUnavailable) {
+		return "", err
+	}
+	sorted := slices.Sorted(slices.Values(names))
+	isNamed := func(name string) bool {
+		_, found := slices.BinarySearch(sorted, name)
+		return found
+	}
+	for _, l := range loops {
+		if l.State != tasks.Cancelled && slices.ContainsFunc(l.Namespaces, isNamed) {
+			return fmt.Sprintf("warning: %s, so this code sees and changes the values of an unfinished round", LoopSummary(l)), nil
+		}
+	}
+	return "", nil
 }

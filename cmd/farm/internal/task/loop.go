@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
@@ -17,6 +18,15 @@ import (
 
 func (o *stepOptions) setRounds(text string) (err error) {
 	o.rounds, err = view.ParseRounds(text)
+	return err
+}
+
+// warnOfLoop warns before other work runs among the tasks of a loop.
+func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, names ...string) error {
+	warning, err := view.LoopWarning(ctx, conn.Client, names)
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
 	return err
 }
 

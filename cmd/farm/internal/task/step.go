@@ -120,6 +120,9 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if o.rounds > 0 {
 		return out.runLoop(ctx, group, resumed, t)
 	}
+	if err := a.warnOfLoop(ctx, conn, group.Names()...); err != nil {
+		return err
+	}
 
 	var line atomic.Pointer[string]
 	line.Store(new(""))

@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// The verbs of "farm task" also take the ID of a loop. A task with the same ID comes first.
+// The verbs of "farm task" also take the ID of a loop. A task can take the ID of a finished loop,
+// and then comes first.
 
 // loopInstead returns the loop with an ID, if the request for a task has failed because there is no
 // such task. Otherwise it returns the error of that request.
@@ -45,7 +46,14 @@ func isNoLoop(err error) bool {
 	return errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid)
 }
 
+func (a *actions) showLoopWarnings(l *tasks.Loop) {
+	for _, warning := range l.Warnings {
+		a.io.Message("%s", warning)
+	}
+}
+
 func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
+	a.showLoopWarnings(l)
 	object := view.Loop(l)
 	line := func(name, text string) {
 		if text != "" {
@@ -79,9 +87,7 @@ func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, id 
 		work.ReportWorkContinues(ctx, a.io, "loop "+id, "farm task wait "+id)
 		return err
 	}
-	for _, warning := range l.Warnings {
-		a.io.Message("%s", warning)
-	}
+	a.showLoopWarnings(l)
 	if asJSON {
 		return errors.Join(a.io.PrintJSON(view.Loop(l)), l.Err())
 	}

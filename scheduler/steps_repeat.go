@@ -1,0 +1,102 @@
+package scheduler
+
+import "slices"
+
+// repeatStep lets a plain step expect its missing cells again. Its group can grow at the end,
+// and a name can change where the step has left nothing, as after a typo.
+func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
+	names, first := c.Group, 0 // the command concerns the positions from first on
+	if x.alone && len(names) == 1 && names[0] == x.group[x.aloneAt] {
+		names, first = x.group[:x.aloneAt+1], int(x.aloneAt)
+	}
+	moved := x.withMovedCell(names)
+	if r := s.groupAllowed(moved, names); r.Code != OK {
+		return r
+	}
+	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
+		return r
+	}
+	s.steps.reopen(x, s.Clock)
+	s.namespaces.markResets(x)
+	if more := len(names) - len(x.group); more >= 0 && !slices.Equal(names, x.group) {
+		x.group, x.members = names, append(x.members, make([]memberFlags, more)...)
+		x.moveCell(int(moved.aloneAt))
+		s.steps.define(x)
+	}
+	x.sealed, x.undone = false, false
+	for position := first; position < len(names); position++ {
+		s.expectAgain(x, position, c.Resume)
+	}
+	if c.Task != nil {
+		s.setStepTask(x, c.Task)
+		x.beginResume(s.Order)
+	}
+	return Result{Code: OK}
+}
+
+// withMovedCell returns x, or for groupAllowed a copy in which the cell with the step's own ID has
+// a later position. A user can try a step in c2, and then repeat it in c{0..3}. The ID of that
+// cell has no position in it, so the cell can follow its namespace, and does not run twice.
+func (x *stepRecord) withMovedCell(names []string) *stepRecord {
+	to := slices.Index(names, x.group[x.aloneAt])
+	if !x.alone || to < len(x.group) {
+		return x
+	}
+	moved := &stepRecord{id: x.id, stepProgress: x.stepProgress, live: x.live}
+	moved.group = slices.Concat(x.group, names[len(x.group):])
+	moved.group[x.aloneAt] = names[x.aloneAt]
+	moved.members = make([]memberFlags, len(names))
+	copy(moved.members, x.members)
+	moved.moveCell(to)
+	return moved
+}
+
+// moveCell moves the cell with the step's own ID, and the messages that wait for that cell.
+func (x *stepRecord) moveCell(to int) {
+	from := int(x.aloneAt)
+	x.aloneAt = uint64(to)
+	x.members[from], x.members[to] = x.members[to], x.members[from]
+	if messages := x.held[from]; messages != nil {
+		delete(x.held, from)
+		x.held[to] = messages
+	}
+}
+
+// groupAllowed checks that a repeated step gives no namespace a second cell, and adopts no task.
+func (s *State) groupAllowed(x *stepRecord, names []string) Result {
+	isShorter := len(names) < len(x.group)
+	for i, name := range names[:min(len(names), len(x.group))] {
+		if name != x.group[i] && (isShorter || !s.isVacant(x, i)) {
+			return refuse(Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
+				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
+		}
+	}
+	for i := range names {
+		if i < len(x.members) && x.members[i]&cellSucceeded != 0 {
+			continue
+		}
+		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
+			return takenByStep(t)
+		}
+	}
+	return Result{Code: OK}
+}
+
+// isVacant reports whether nothing of a plain step refers to a position.
+func (s *State) isVacant(x *stepRecord, position int) bool {
+	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+}
+
+// expectAgain records whether the client of a repeated step will submit the cell of a member.
+func (s *State) expectAgain(x *stepRecord, position int, isResumed bool) {
+	t := s.Task(x.cellID(0, position))
+	if t == nil && !isResumed { // a cell that has expired or was removed runs again
+		x.members[position] &^= cellSucceeded
+	}
+	if x.members[position]&cellSucceeded != 0 {
+		return
+	}
+	hasFailed := t != nil && (t.State == Failed || t.State == Cancelled)
+	isReplaced := isResumed && hasFailed
+	x.expect(position, t == nil || isReplaced)
+}
