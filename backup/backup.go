@@ -52,7 +52,7 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 }
 
 // Save writes a backup of a running farm to w. It contains all changes that were acknowledged before
-// the call. With keys, only the holders of their secret parts can read it. It returns the same errors as
+// the call. With keys, only the bearers of their secret parts can read it. It returns the same errors as
 // [tasks.Client.OpenBackup] and w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
 	d, err := receive(ctx, c, w, keys)

@@ -83,7 +83,7 @@ type Memory struct {
 // ErrWrong is returned if the farm gave wrong answers during the measurement.
 var ErrWrong = errors.New("the farm gave wrong answers")
 
-// MaxInFlight is the maximum number of simultaneous calls. A client has room for no more.
+// MaxInFlight is the maximum number of simultaneous calls. A client has capacity for no more.
 const MaxInFlight = 8000
 
 // drainTime is the maximum time to wait for unfinished calls at the end of a run.

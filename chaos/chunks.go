@@ -80,8 +80,8 @@ func (x *run) awaitRejoined(ctx context.Context, n *node) error {
 	return nil
 }
 
-// wipeHolder runs a job while a minority is down, and wipes the leader before these nodes can fetch anything.
-func wipeHolder(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+// wipeNodeWithChunks runs a job while a minority is down, and wipes the leader before these nodes can fetch anything.
+func wipeNodeWithChunks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	all := x.cluster.members()
 	r.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
 	away := all[:(len(all)-1)/2]
@@ -167,8 +167,8 @@ func damageChunk(path string, r *rand.Rand) error {
 	return errors.Join(err, f.Close())
 }
 
-// noRoomForChunks runs a job while a node cannot write chunks. The node must report that it lacks them.
-func noRoomForChunks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+// noSpaceForChunks runs a job while a node cannot write chunks. The node must report that it lacks them.
+func noSpaceForChunks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	all := x.cluster.members()
 	n := all[r.IntN(len(all))]
 	if err := x.restartArmed(ctx, n, "chunk.write:1:full"); err != nil {

@@ -78,7 +78,7 @@ func (k *throughNotebook) awaitReply() error {
 	return nil
 }
 
-// find reads the kernel's notes. The gate of the job is in its copy of the namespace.
+// find reads the kernel's memos. The gate of the job is in its copy of the namespace.
 func (*throughNotebook) find(ctx context.Context, j *clientJob) (id, gate string) {
 	var text string
 	var notes struct {

@@ -168,7 +168,7 @@ func (w *fileWork) outputProblems(dir string, lines []string) (problems []string
 		var n int
 		if _, err := fmt.Sscanf(e.Name(), "%d.out", &n); err != nil || lines != nil && n >= len(lines) {
 			if lines != nil { // a killed client leaves its temporary folder
-				problems = append(problems, fmt.Sprintf("%s is no output of the job", e.Name()))
+				problems = append(problems, fmt.Sprintf("%s is not an output of the job", e.Name()))
 			}
 			continue
 		}

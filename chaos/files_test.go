@@ -12,12 +12,12 @@ import (
 func TestFileChecksFindFaults(t *testing.T) {
 	lines := []string{"0 a\n", "1 b\n"}
 	for says, change := range map[string]map[string]string{
-		"":                     {},
-		"not whole":            {"1.out": "begun\n"},
-		"it has 14 bytes":      {"1.out": "begun\n1 b\n1 b\n"},
-		"from another attempt": {"1.out": "begun\n1 c\n"},
-		"1 of 2 outputs":       {"1.out": ""},
-		"no output of the job": {"2.out": "begun\n2 c\n"},
+		"":                         {},
+		"not whole":                {"1.out": "begun\n"},
+		"it has 14 bytes":          {"1.out": "begun\n1 b\n1 b\n"},
+		"from another attempt":     {"1.out": "begun\n1 c\n"},
+		"1 of 2 outputs":           {"1.out": ""},
+		"not an output of the job": {"2.out": "begun\n2 c\n"},
 	} {
 		dir, files := t.TempDir(), map[string][]byte{"0.out": []byte("begun\n0 a\n"), "1.out": []byte("begun\n1 b\n")}
 		for name, content := range change {

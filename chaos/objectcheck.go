@@ -26,8 +26,8 @@ type life struct {
 	Log       []string `json:"log"`
 }
 
-// effect is a committed method, with the number of the client's call that has caused it.
-type effect struct {
+// invocation is a committed method, with the number of the client's call that has caused it.
+type invocation struct {
 	method string
 	op     int
 }
@@ -95,35 +95,35 @@ type objectAudit struct {
 	phases    [][]string
 	violate   func(promise, format string, args ...any)
 
-	missing map[effect]string // the calls and requests that no log has had so far, with their namespaces
-	counts  map[string]int    // of the lines, by method
+	missing map[invocation]string // the calls and requests that no log has had so far, with their namespaces
+	counts  map[string]int        // of the lines, by method
 }
 
 func (a *objectAudit) check(lives []life) {
-	a.missing, a.counts = map[effect]string{}, map[string]int{}
+	a.missing, a.counts = map[invocation]string{}, map[string]int{}
 	for _, o := range a.ops {
 		if !o.onObject() || !a.succeeded(o) {
 			continue
 		}
-		a.missing[effect{o.Kind, o.N}] = o.Namespace
+		a.missing[invocation{o.Kind, o.N}] = o.Namespace
 		if o.Kind == opAsk && o.N%2 == 0 { // Serve declines the others
-			a.missing[effect{lineServe, o.N}] = o.To
+			a.missing[invocation{lineServe, o.N}] = o.To
 		}
 	}
 	for _, l := range lives {
-		effects := a.checkVersions(l)
-		a.checkCalls(l.Namespace, effects)
-		a.checkMessages(l.Namespace, effects)
+		invocations := a.checkVersions(l)
+		a.checkCalls(l.Namespace, invocations)
+		a.checkMessages(l.Namespace, invocations)
 	}
 	for e, namespace := range a.missing {
 		a.violate(promiseDurable, "%s lacks %s of call %d", namespace, e.method, e.op)
 	}
 }
 
-// checkVersions checks that each line comes from an edition of its phase, and returns the effects.
-func (a *objectAudit) checkVersions(l life) (effects []effect) {
+// checkVersions checks that each line comes from an edition of its phase, and returns the invocations.
+func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
 	for _, line := range l.Log {
-		var e effect
+		var e invocation
 		var edition string
 		var phase uint
 		if _, err := fmt.Sscan(line, &e.method, &e.op, &edition, &phase); err != nil || phase >= uint(len(a.phases)) {
@@ -135,15 +135,15 @@ func (a *objectAudit) checkVersions(l life) (effects []effect) {
 			a.violate(promiseVersion, "%s of call %d has committed in %s with the edition %s, want one of %v", e.method, e.op, l.Namespace, edition, a.phases[phase])
 		}
 		a.counts[e.method]++
-		effects = append(effects, e)
+		invocations = append(invocations, e)
 	}
-	return effects
+	return invocations
 }
 
 // checkCalls checks that only successful calls and requests have lines, and that their places agree with what the clients saw.
-func (a *objectAudit) checkCalls(namespace string, effects []effect) {
+func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 	var latestStart time.Duration
-	for i, e := range effects {
+	for i, e := range invocations {
 		if promiseOfMessage[e.method] != "" {
 			continue
 		}
@@ -171,10 +171,10 @@ var promiseOfMessage = map[string]string{
 }
 
 // checkMessages checks that exactly those timers and replies have arrived that the object was still expecting.
-func (a *objectAudit) checkMessages(namespace string, effects []effect) {
-	expected := map[effect]bool{}
-	disarm := func() { maps.DeleteFunc(expected, func(e effect, _ bool) bool { return e.method == lineRing }) }
-	for _, e := range effects {
+func (a *objectAudit) checkMessages(namespace string, invocations []invocation) {
+	expected := map[invocation]bool{}
+	disarm := func() { maps.DeleteFunc(expected, func(e invocation, _ bool) bool { return e.method == lineRing }) }
+	for _, e := range invocations {
 		if promise := promiseOfMessage[e.method]; promise != "" && !expected[e] {
 			a.violate(promise, "%s has run %s of call %d, which it did not expect", namespace, e.method, e.op)
 		}
@@ -182,13 +182,13 @@ func (a *objectAudit) checkMessages(namespace string, effects []effect) {
 		switch e.method {
 		case opArm:
 			disarm()
-			expected[effect{lineRing, e.op}] = true
+			expected[invocation{lineRing, e.op}] = true
 		case opDisarm:
 			disarm()
 		case opSleep:
-			expected[effect{lineWake, e.op}] = true
+			expected[invocation{lineWake, e.op}] = true
 		case opAsk:
-			expected[effect{lineHear, e.op}] = true
+			expected[invocation{lineHear, e.op}] = true
 		case opClose:
 			clear(expected)
 		}

@@ -74,8 +74,8 @@ type requests struct {
 	firstTimes map[string]time.Time // first time of each schedule
 }
 
-// duplicate is an answer to a submission: the task holder already has the unique key.
-type duplicate struct{ key, holder string }
+// duplicate is an answer to a submission: another task already owns the unique key.
+type duplicate struct{ key, owner string }
 
 // pause is a period, in log time, during which queueHalted was paused.
 type pause struct{ from, to time.Time }
@@ -196,7 +196,7 @@ func (l *load) queueCall(ctx context.Context, c *tasks.Client, o *Op, r *rand.Ra
 		if x.Unique.For > 0 {
 			x.Unique.Key += "for"
 		}
-		if long { // so that workers die with the holder of a key, and others ask for the key during its next attempt
+		if long { // so that workers die with the owner of a key, and others ask for the key during its next attempt
 			x = handlerTask(handlerInput{N: o.Arg, Duration: uniqueTask}, x, r)
 		} else {
 			x = l.cellOrHandler(o, x, r)
@@ -422,16 +422,16 @@ func (x *run) checkPriorities(list []*tasks.Info) {
 }
 
 // checkUnique checks that no two tasks held a unique key at the same time. It also checks
-// each answer that named another task as the holder of a key.
+// each answer that named another task as the owner of a key.
 func (x *run) checkUnique(ends map[string]*tasks.Info) {
-	holders := map[string][]*tasks.Info{}
+	owners := map[string][]*tasks.Info{}
 	for _, i := range ends { // the order does not matter, because each list is sorted below
 		if i.UniqueKey != "" {
-			holders[i.UniqueKey] = append(holders[i.UniqueKey], i)
+			owners[i.UniqueKey] = append(owners[i.UniqueKey], i)
 		}
 	}
 	n := 0
-	for key, list := range holders {
+	for key, list := range owners {
 		n += len(list)
 		slices.SortFunc(list, func(a, b *tasks.Info) int {
 			// One log entry can accept a task, start it, and accept the next one with its key.
@@ -445,11 +445,11 @@ func (x *run) checkUnique(ends map[string]*tasks.Info) {
 		}
 	}
 	for _, t := range x.load.requests.duplicates {
-		if i := ends[t.holder]; i == nil || i.UniqueKey != t.key {
-			x.violate(promiseUnique, "farm named task %s as the holder of unique key %s, but it does not hold the key", t.holder, t.key)
+		if i := ends[t.owner]; i == nil || i.UniqueKey != t.key {
+			x.violate(promiseUnique, "farm named task %s as the holder of unique key %s, but it does not hold the key", t.owner, t.key)
 		}
 	}
-	x.checked("%d tasks with %d unique keys never held a key together; farm refused %d duplicates", n, len(holders), len(x.load.requests.duplicates))
+	x.checked("%d tasks with %d unique keys never held a key together; farm refused %d duplicates", n, len(owners), len(x.load.requests.duplicates))
 }
 
 // uniqueUntil returns the time at which a task has released its unique key. It is the zero time if

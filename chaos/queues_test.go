@@ -8,7 +8,7 @@ import (
 	"farm/tasks"
 )
 
-// TestCheckUnique checks that the check of unique keys finds a second holder, and that it accepts
+// TestCheckUnique checks that the check of unique keys finds a second owner, and that it accepts
 // tasks that hold the key one after the other.
 func TestCheckUnique(t *testing.T) {
 	begin := time.Unix(1_000, 0)

@@ -60,7 +60,7 @@ type run struct {
 
 // Limits of a run.
 const (
-	maxViolations = 50 // for each promise, so that the report has room for the others
+	maxViolations = 50 // for each promise, so that the report has space for the others
 	maxTold       = 10 // violations of a promise that are printed during the run
 	pauseBetween  = 400 * time.Millisecond
 )

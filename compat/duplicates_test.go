@@ -10,11 +10,11 @@ import (
 func (m *mixed) checkDuplicateSubtasks(recorded bool) {
 	m.t.Helper()
 	key := tasks.NewID()
-	holder, err := m.Run(m.ctx, tasks.Task{Source: "1", Unique: tasks.Unique{Key: key, For: time.Hour}})
+	owner, err := m.Run(m.ctx, tasks.Task{Source: "1", Unique: tasks.Unique{Key: key, For: time.Hour}})
 	m.must(err)
 	parent, err := m.Run(m.ctx, tasks.Task{Source: `import "farm"; farm.Submit(farm.Task{Source: "2", Unique: farm.Unique{Key: "` + key + `"}})`})
 	m.must(err)
-	if got := parent.DuplicateSubtasks; (got[parent.ID+"/1"] == holder.ID) != recorded {
+	if got := parent.DuplicateSubtasks; (got[parent.ID+"/1"] == owner.ID) != recorded {
 		m.t.Fatalf("the duplicates are %v; recorded should be %v", got, recorded)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"farm/scheduler"
 )
 
-// logLines passes on the lines of a log, and drops those for which it has no room.
+// logLines passes on the lines of a log, and drops those for which it has no space.
 type logLines chan string
 
 func (l logLines) Write(line []byte) (int, error) {

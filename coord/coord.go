@@ -6,7 +6,7 @@ type Mailbox[T any] struct{ Messages []T }
 // Put adds a message.
 func (m *Mailbox[T]) Put(message T) {
 	m.Messages = append(m.Messages, message)
-	notePut()
+	recordPut()
 }
 
 // Take waits for a message, and removes and returns the oldest one.
@@ -56,7 +56,7 @@ func (c *Channel[T]) Receive() (value T, ok bool) {
 // same sender that wait for room.
 func (c *Channel[T]) Close() {
 	c.Closed = true
-	noteClose(c.full())
+	recordClose(c.full())
 }
 
 // Barrier lets a number of parties work in rounds. Each party calls Arrive at the end of a task, and

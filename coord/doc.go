@@ -30,5 +30,5 @@ func wait(cond bool) {
 // In cells, these functions also tell the scheduler how a task uses a mailbox or a channel.
 
 func waitForRoom(room bool) { wait(room) }
-func notePut()              {}
-func noteClose(bool)        {}
+func recordPut()            {}
+func recordClose(bool)      {}

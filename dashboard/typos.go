@@ -58,12 +58,12 @@ func (v *visit) withTypos(namespace string, cells []*notebookCell) []*notebookCe
 	if len(cells) >= notebookTasks {
 		since = slices.MinFunc(cells, bySubmission).Submitted
 	}
-	room := notebookTasks
+	remaining := notebookTasks
 	for _, t := range v.typos.newestFirst() {
-		if t.namespace == namespace && room > 0 && !t.cell.Submitted.Before(since) &&
+		if t.namespace == namespace && remaining > 0 && !t.cell.Submitted.Before(since) &&
 			!slices.ContainsFunc(cells, func(c *notebookCell) bool { return c.ID == t.cell.ID }) {
 			cells = append(cells, t.cell)
-			room--
+			remaining--
 		}
 	}
 	return cells

@@ -62,7 +62,7 @@ func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
 		}
 		count++
 		if method := s.Reply.Method.(string); f.structOf(method) != f.structOf(call.Call) {
-			return fmt.Errorf("a reply goes to its sender, but %s is no method of the struct that has %s", method, call.Call)
+			return fmt.Errorf("a reply goes to its sender, but %s is not a method of the struct that has %s", method, call.Call)
 		}
 	}
 	if count > maxSent {

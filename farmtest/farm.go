@@ -49,7 +49,7 @@ func New(t testing.TB, receivers ...any) *Farm {
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
-			t.Fatalf("farmtest: the receiver %#v is no value like &Order{}", receiver)
+			t.Fatalf("farmtest: the receiver %#v is not a value like &Order{}", receiver)
 		}
 		zero, err := host.NewTestObject(v.Type())
 		f.must(err)

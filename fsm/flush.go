@@ -60,7 +60,7 @@ func (m *Machine) writeGeneration() error {
 		return err
 	}
 	m.hook("flush: committed")
-	m.noteRewritten(m.overlay.Frozen)
+	m.recordRewritten(m.overlay.Frozen)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.overlay.Frozen = nil

@@ -43,10 +43,10 @@ func (p *touchedPages) touch(c *bbolt.Cursor, prefix, rest string) {
 	switch { // a new record joins the page of the one before it
 	case next == nil:
 		previous, _ := c.Last()
-		p.noteGap(prefix, previous, nil)
+		p.recordGap(prefix, previous, nil)
 	case !bytes.Equal(next, p.key):
 		previous, _ := c.Prev()
-		p.noteGap(prefix, previous, next)
+		p.recordGap(prefix, previous, next)
 	}
 	if page := pageAt(c); !p.ids[page.id] {
 		p.ids[page.id] = true
@@ -54,7 +54,7 @@ func (p *touchedPages) touch(c *bbolt.Cursor, prefix, rest string) {
 	}
 }
 
-func (p *touchedPages) noteGap(prefix string, previous, next []byte) {
+func (p *touchedPages) recordGap(prefix string, previous, next []byte) {
 	g := p.gaps[prefix]
 	if g == nil {
 		g = &gap{}

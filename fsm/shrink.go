@@ -21,13 +21,13 @@ const (
 )
 
 // Shrink replaces the state file by a copy without free pages, if most of the file is free and the
-// copy needs at most room bytes. bbolt itself never makes a file smaller. Shrink returns the number
+// copy needs at most maxBytes. bbolt itself never makes a file smaller. Shrink returns the number
 // of bytes by which the file became smaller. It does nothing while a snapshot or backup is open.
 //
 // Entries are applied and flushed during the copy. Flushes wait only while Shrink copies the records
 // that have changed meanwhile. A crash leaves one of the two files, which have the same content.
-func (m *Machine) Shrink(ctx context.Context, room uint64) (freed uint64, err error) {
-	from, err := m.beginCopy(room)
+func (m *Machine) Shrink(ctx context.Context, maxBytes uint64) (freed uint64, err error) {
+	from, err := m.beginCopy(maxBytes)
 	if from == nil {
 		return 0, err
 	}
@@ -47,7 +47,7 @@ func (m *Machine) Shrink(ctx context.Context, room uint64) (freed uint64, err er
 
 // beginCopy returns a stream of the state on disk, and lets flushes record their keys. The stream
 // is nil if the file should not shrink.
-func (m *Machine) beginCopy(room uint64) (*snapshotStream, error) {
+func (m *Machine) beginCopy(maxBytes uint64) (*snapshotStream, error) {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	m.mu.RLock()
@@ -57,7 +57,7 @@ func (m *Machine) beginCopy(room uint64) (*snapshotStream, error) {
 	}
 	free := uint64(m.store.db.Stats().FreeAlloc)
 	used := m.store.pageBytes() - free
-	if m.rewritten != nil || free < max(m.shrinkBytes, shrinkFactor*used) || used > room || m.store.hasStreams() {
+	if m.rewritten != nil || free < max(m.shrinkBytes, shrinkFactor*used) || used > maxBytes || m.store.hasStreams() {
 		return nil, nil
 	}
 	if freeAddressSpace()/2 < uint64(m.store.maxBytes) { // the copy could not grow as far as the file
@@ -70,8 +70,8 @@ func (m *Machine) beginCopy(room uint64) (*snapshotStream, error) {
 	return from, err
 }
 
-// noteRewritten records the keys of a flushed generation for Shrink. The caller must hold writing.
-func (m *Machine) noteRewritten(g *overlay.Generation) {
+// recordRewritten records the keys of a flushed generation for Shrink. The caller must hold writing.
+func (m *Machine) recordRewritten(g *overlay.Generation) {
 	if m.rewritten == nil {
 		return
 	}

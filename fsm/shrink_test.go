@@ -90,9 +90,9 @@ func TestShrinkGivesWay(t *testing.T) {
 	logs, dir := wastefulLogs(1, 20), t.TempDir()
 	m := wastefulMachine(t, dir, logs[:10])
 	defer mustClose(t, m)
-	unchanged := func(ctx context.Context, why string, room uint64, want error) {
+	unchanged := func(ctx context.Context, why string, maxBytes uint64, want error) {
 		t.Helper()
-		if freed, err := m.Shrink(ctx, room); freed > 0 || !errors.Is(err, want) || fileNames(t, dir) != stateFile {
+		if freed, err := m.Shrink(ctx, maxBytes); freed > 0 || !errors.Is(err, want) || fileNames(t, dir) != stateFile {
 			t.Errorf("%s: freed %d bytes, %v; files: %s", why, freed, err, fileNames(t, dir))
 		}
 	}

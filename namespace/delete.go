@@ -87,11 +87,11 @@ func usersOf(items Items, gone map[string]bool, load Loader) ([]string, error) {
 		switch {
 		case gone[item.DeclPrefix+d]:
 		case cell.IsLiteral(d): // a function literal disappears with the last variable that holds it
-			holders, err := literalHolders(items, d, gone)
+			referrers, err := literalReferrers(items, d, gone)
 			if err != nil {
 				return nil, err
 			}
-			users = append(users, holders...)
+			users = append(users, referrers...)
 		default:
 			users = append(users, d)
 		}

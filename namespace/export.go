@@ -32,7 +32,7 @@ const (
 
 // Limits of an exported file.
 const (
-	MaxExportBytes = 1<<30 + 64<<20 // bytes of the file: the greatest namespace, with room for keys and lengths
+	MaxExportBytes = 1<<30 + 64<<20 // bytes of the file: the greatest namespace, with space for keys and lengths
 	MaxExportItems = 100_000        // number of items; a namespace cannot have more
 	MaxItemKey     = 512            // bytes of an item's key
 	maxExportName  = 128            // bytes of the namespace's name

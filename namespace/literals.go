@@ -59,9 +59,9 @@ func UnusedLiterals(items Items, d Delta) ([]string, error) {
 	return out, err
 }
 
-// literalHolders returns the variables that hold a function literal, sorted. It ignores the items
+// literalReferrers returns the variables that hold a function literal, sorted. It ignores the items
 // in gone.
-func literalHolders(items Items, literal string, gone map[string]bool) (out []string, err error) {
+func literalReferrers(items Items, literal string, gone map[string]bool) (out []string, err error) {
 	for k, b := range items {
 		if gone[k] || !strings.HasPrefix(k, item.VarPrefix) || !item.HoldsFuncs(b) {
 			continue

@@ -116,7 +116,7 @@ func (b *binder) addType(t schema.Decl) error {
 		if sameTypeAndTags(existing.Type, given) {
 			return nil
 		}
-		if err := b.checkHolders(existing, given); err != nil {
+		if err := b.checkOtherVariables(existing, given); err != nil {
 			return err
 		}
 	}
@@ -140,8 +140,8 @@ func sameTypeAndTags(a, b ast.Expr) bool {
 	return typeText(a) == typeText(b) && slices.Equal(tags(a), tags(b))
 }
 
-// checkHolders refuses a new form of a type that would lose data of a variable that is no field.
-func (b *binder) checkHolders(existing *ast.TypeSpec, given ast.Expr) error {
+// checkOtherVariables refuses a new form of a type that would lose data of a variable that is no field.
+func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) error {
 	before, now := fieldTexts(existing.Type), fieldTexts(given)
 	maps.DeleteFunc(before, func(name, text string) bool { return now[name] == text })
 	if len(before) == 0 {

@@ -8,7 +8,7 @@ import (
 	"farm/namespace/internal/item"
 )
 
-// WatchFields notes the fields that some receivers have in a namespace before a cell. It serves farm's worker. The function
+// WatchFields records the fields that some receivers have in a namespace before a cell. It serves farm's worker. The function
 // that it returns takes the items after the cell, and describes each variable that would let the methods fail.
 func WatchFields(before Items, receivers []string) (warnings func(after Items) []string) {
 	var objects []watchedObject

@@ -21,11 +21,11 @@ func (c *constant) UnmarshalBinary(b []byte) error {
 }
 
 func TestJSONCannotChangeATypeThatStoresItself(t *testing.T) {
-	type holder struct {
+	type container struct {
 		N int
 		C constant
 	}
-	given := holder{1, constant{func() string { return "a" }}}
+	given := container{1, constant{func() string { return "a" }}}
 	items := declare(t, declare(t, namespace.Items{}, "v", given), "v", given)
 	if _, err := namespace.SetJSON(items, "v", []byte(`{"N":2,"C":"b"}`)); !errors.Is(err, namespace.ErrBadValue) {
 		t.Errorf("the error is %v, want ErrBadValue", err)
@@ -44,7 +44,7 @@ func TestJSONCannotChangeATypeThatStoresItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, unit := range [][]byte{stored.Data, sent} {
-		var back holder
+		var back container
 		if err := value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: reflect.ValueOf(&back).Elem()}); err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestJSONCannotChangeATypeThatStoresItself(t *testing.T) {
 		}
 	}
 
-	r, err := value.NewReceiver(reflect.TypeFor[holder](), nil, nil, value.CodecLimits{})
+	r, err := value.NewReceiver(reflect.TypeFor[container](), nil, nil, value.CodecLimits{})
 	if err != nil {
 		t.Fatal(err)
 	}

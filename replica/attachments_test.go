@@ -108,8 +108,8 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 		if r := open(program); r.Error != nil {
 			t.Errorf("the same program for a further architecture: %v", r.Error)
 		}
-		if room := cl.call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus().GetFileRoom(); room != scheduler.MaxFileBytes-uint64(len("exesharedoutput")) {
-			t.Errorf("the room for files is %d", room)
+		if space := cl.call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus().GetFileRoom(); space != scheduler.MaxFileBytes-uint64(len("exesharedoutput")) {
+			t.Errorf("the room for files is %d", space)
 		}
 	})
 }

@@ -165,7 +165,7 @@ func TestIncomingMessagesOfReadersShareABudget(t *testing.T) {
 	}
 }
 
-// A message gives its room back, so one stream can carry more than any share.
+// A message gives its credit back, so one stream can carry more than any share.
 func TestReadersCanSendMoreThanTheirShare(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))

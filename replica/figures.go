@@ -66,7 +66,7 @@ func (n *figures) collectResources(s monitor.Scrape) {
 	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 {
 		n.store.FSM.View(func(state *scheduler.State) {
 			if state.Full() != "" {
-				d.Needed = store.RoomToResume(d.Needed)
+				d.Needed = store.SpaceToResume(d.Needed)
 			}
 		})
 		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.Free))

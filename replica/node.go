@@ -105,7 +105,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := newNode(cfg)
 	err := n.becomeMember(ctx)
 	if err == nil {
-		n.noteData()
+		n.registerData()
 	}
 	if err == nil && !cfg.NoWork {
 		err = n.startWorker()
@@ -118,10 +118,10 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// noteData lets the user's other workers and nodes hide the data of this node from commands.
-func (n *Node) noteData() {
+// registerData lets the user's other workers and nodes hide the data of this node from commands.
+func (n *Node) registerData() {
 	secrets := append([]string{n.cfg.HTTP.KeyFile}, n.cfg.Allow.Secrets...)
-	if err := credential.NoteNode(n.store.Cluster(), n.cfg.Data, secrets); err != nil { // a service often has no home folder
+	if err := credential.RegisterNode(n.store.Cluster(), n.cfg.Data, secrets); err != nil { // a service often has no home folder
 		n.log.Debug("other workers of this user will not know the data folder", "error", err)
 	}
 }

@@ -34,10 +34,10 @@ func randomList(seed uint64, length int, refusals bool) []tasks.Task {
 // checkLikeLoop compares a list with a loop that submits one task after the other.
 func checkLikeLoop(t *testing.T, n *Node, list []tasks.Task, handles []*tasks.Submitted) {
 	t.Helper()
-	holders, lastOrder := map[string]string{}, map[string]uint64{}
+	owners, lastOrder := map[string]string{}, map[string]uint64{}
 	n.store.FSM.View(func(s *scheduler.State) {
 		for i, task := range list {
-			handle, created, holder := handles[i], s.Task(task.ID), holders[task.Unique.Key]
+			handle, created, owner := handles[i], s.Task(task.ID), owners[task.Unique.Key]
 			switch {
 			case task.Job != "":
 				if handle != nil {
@@ -45,16 +45,16 @@ func checkLikeLoop(t *testing.T, n *Node, list []tasks.Task, handles []*tasks.Su
 				}
 			case handle == nil:
 				t.Errorf("the farm has refused %s", task.ID)
-			case holder != "":
-				if created != nil || handle.ID != holder {
-					t.Errorf("%s has the handle %+v, want a duplicate of %s", task.ID, handle, holder)
+			case owner != "":
+				if created != nil || handle.ID != owner {
+					t.Errorf("%s has the handle %+v, want a duplicate of %s", task.ID, handle, owner)
 				}
 			case created == nil, created.Order < lastOrder[task.Namespace]:
 				t.Errorf("%s is missing, or has passed an earlier task", task.ID)
 			default:
 				lastOrder[task.Namespace] = created.Order
 				if task.Unique.Key != "" {
-					holders[task.Unique.Key] = task.ID
+					owners[task.Unique.Key] = task.ID
 				}
 			}
 		}

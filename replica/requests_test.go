@@ -69,7 +69,7 @@ func TestRequestsShareABudget(t *testing.T) {
 			_, err := c.admin.Cancel(t.Context(), "t0")
 			cancelled <- err
 		}()
-		time.Sleep(15 * time.Second) // no request gives up its wait or its room
+		time.Sleep(15 * time.Second) // no request gives up its wait or its credit
 		resume()
 		if r, err := nextReply(surplus); status.Code(err) != codes.Unavailable {
 			t.Errorf("beyond the limit: %v, %v", r, err)
@@ -83,7 +83,7 @@ func TestRequestsShareABudget(t *testing.T) {
 	})
 }
 
-// A call that waits for its result holds neither room nor its inputs.
+// A call that waits for its result holds neither credit nor its inputs.
 func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const count = 40 // enough to fill the cache of the log
@@ -109,12 +109,12 @@ func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
 	})
 }
 
-// A follower frees the room of an awaited task when the leader has it. It keeps some inputs for the next leader, and asks the client for the rest.
+// A follower frees the credit of an awaited task when the leader has it. It keeps some inputs for the next leader, and asks the client for the rest.
 func TestFollowerForgetsAwaitedTasks(t *testing.T) {
 	testAwaitedTasksOfFollower(t, scheduler.NewestLevel, surplusTasks)
 }
 
-// A leader of an earlier release sends no notices. While the farm has such a node, a follower frees the room at once and keeps all inputs.
+// A leader of an earlier release sends no notices. While the farm has such a node, a follower frees the credit at once and keeps all inputs.
 func TestFollowerKeepsAwaitedTasksInMixedFarm(t *testing.T) {
 	testAwaitedTasksOfFollower(t, scheduler.EndedUploads-1, 0)
 }
@@ -165,8 +165,8 @@ func testAwaitedTasksOfFollower(t *testing.T, level uint64, forgotten int) {
 	})
 }
 
-// A request keeps its room after its client has left, until the log has it.
-func TestAbandonedRequestsKeepTheirRoom(t *testing.T) {
+// A request keeps its credit after its client has left, until the log has it.
+func TestAbandonedRequestsKeepTheirCredit(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const admitted = route.MaxRequestBytes / 2 / largeInput
 		c := startWithoutWork(newFakeCluster(t))

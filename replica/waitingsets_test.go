@@ -109,8 +109,8 @@ func TestRepeatedSetNeedsNoMemory(t *testing.T) {
 	succeeded(t, "the repeated set", (<-answer).GetTask())
 }
 
-// A set whose client has left keeps its room only until its task ends.
-func TestAbandonedSetFreesItsRoom(t *testing.T) {
+// A set whose client has left keeps its credit only until its task ends.
+func TestAbandonedSetReleasesItsCredit(t *testing.T) {
 	defer func(before func() offer.Machine) { offer.Enforced = before }(offer.Enforced)
 	offer.Enforced = func() offer.Machine { return offer.Machine{Memory: 100_000} }
 	b, value := startBlockedNamespace(t, `""`), quotedText(3000) // one such value can wait

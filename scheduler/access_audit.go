@@ -14,7 +14,7 @@ import (
 type AuditEvent struct {
 	Number uint64 // position in the audit log, from 1
 	Time   int64  // calendar time
-	By     string // token of the request; empty for the farm itself and for clients without a token
+	By     string // token of the client call; empty for the farm itself and for clients without a token
 	Action string // such as "token.create"
 	Object string
 	Detail string

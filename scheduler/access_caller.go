@@ -43,15 +43,15 @@ func (c *Submit) hasOnlyOptionsOfCallers() bool {
 	rest := *c.Options
 	rest.Work, rest.Queue, rest.Key, rest.Trace = "", "", "", ""
 	rest.Deadline, rest.Within, rest.Keep = 0, 0, 0
-	rest.Needs = slices.DeleteFunc(slices.Clone(rest.Needs), isMetByAllHolders)
+	rest.Needs = slices.DeleteFunc(slices.Clone(rest.Needs), isMetByAllMethodWorkers)
 	if rest.Attached != nil && sameAttachments(rest.Attached, rest.Attached.onlyInput()) {
 		rest.Attached = nil
 	}
 	return rest.None() && c.Retries == 0 && c.Priority == 0 && c.Delay == 0
 }
 
-// isMetByAllHolders reports whether each worker that runs deployed methods meets a need.
-func isMetByAllHolders(need string) bool {
+// isMetByAllMethodWorkers reports whether each worker that runs deployed methods meets a need.
+func isMetByAllMethodWorkers(need string) bool {
 	for level := uint64(Deployments); level >= AccountedFiles; level-- {
 		if need == kinds.LevelCapability(level) {
 			return true

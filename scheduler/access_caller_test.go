@@ -114,11 +114,11 @@ func TestOnlyCommittedStateActsOutside(t *testing.T) {
 		capability string // of the worker; the deployment needs it if it is a grant
 		second     TaskState
 	}{
-		{committedEffects, "grant:read:prices", Running},
-		{committedEffects, "grant:network", Queued},
-		{committedEffects, "grant:write:mail", Queued},
-		{committedEffects, "no-sandbox:", Queued},
-		{committedEffects - 1, "grant:network", Running},
+		{committedSideEffects, "grant:read:prices", Running},
+		{committedSideEffects, "grant:network", Queued},
+		{committedSideEffects, "grant:write:mail", Queued},
+		{committedSideEffects, "no-sandbox:", Queued},
+		{committedSideEffects - 1, "grant:network", Running},
 	} {
 		t.Run(c.capability, func(t *testing.T) {
 			s := newBank(t)

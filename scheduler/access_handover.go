@@ -11,7 +11,7 @@ import (
 // Work passes from one token to another in three ways. In each, the new token must be able to submit that work itself.
 //
 //   - An administrator hands over one schedule, or all work of a token.
-//   - A token repeats the request for a schedule whose token has ended, or whose token it replaces.
+//   - A token repeats the client call for a schedule whose token has ended, or whose token it replaces.
 //   - A token retries a task whose token was revoked.
 //
 // A token can have millions of tasks, so the hand-over of a token changes no task and no job. These keep the ID of the
@@ -259,7 +259,7 @@ func (s *State) giveSchedule(x *Schedule, token string) {
 	s.schedules.put(x)
 }
 
-// takesOverSchedule reports whether the actor, which has repeated the request for a schedule, becomes its token.
+// takesOverSchedule reports whether the actor, which has repeated the client call for a schedule, becomes its token.
 func (s *State) takesOverSchedule(x *Schedule) bool {
 	actor := s.Token(s.access.actor)
 	if s.Level < InheritedWork || actor == nil || x.By == "" {

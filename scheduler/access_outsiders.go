@@ -59,14 +59,14 @@ func (s *State) afterStart(o *TaskOptions, owner string) outsiders {
 // leadsToMachineCode reports whether a task is a program or command, or can submit one. A cell cannot.
 func leadsToMachineCode(o *TaskOptions) bool { return o.workKind().Name != kinds.Cell }
 
-// noteStarter records who runs a task again.
-func (s *State) noteStarter(t *TaskRecord) {
+// recordStarter records who runs a task again.
+func (s *State) recordStarter(t *TaskRecord) {
 	if t.Options != nil {
 		t.Options.outsiders = s.afterStart(t.Options, t.By)
 	}
 }
 
-// inheritOutsiders passes the parts of outsiders on to a new child. The holder of a worker's token chooses what its
+// inheritOutsiders passes the parts of outsiders on to a new child. The bearer of a worker's token chooses what its
 // handlers submit.
 func (s *State) inheritOutsiders(child, parent *TaskRecord) {
 	if !leadsToMachineCode(child.Options) {
@@ -106,7 +106,7 @@ func (s *State) handedTask(x *Schedule, token string) *Submit {
 	return x.Task
 }
 
-// CanLend reports whether a command can start work that has another token than its request.
+// CanLend reports whether a command can start work that has another token than its client call.
 func CanLend(c Command) bool {
 	as, hasToken := c.(*As)
 	if !hasToken {

@@ -113,7 +113,7 @@ func TestHandOverLendsNoExemption(t *testing.T) {
 	s.wantRequester(s.fire(), s.admin)
 }
 
-// The holder of a worker's token chooses the commands that its handler submits.
+// The bearer of a worker's token chooses the commands that its handler submits.
 func TestHandlersLendNoExemption(t *testing.T) {
 	for _, own := range []bool{true, false} {
 		s, _ := farmWithGuest(t, NotedOutsiders)

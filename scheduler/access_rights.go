@@ -11,13 +11,13 @@ import (
 // effect after the log entry that revokes its token. Commands without a token come from the nodes
 // themselves, or from the clients of an open farm, and have all rights.
 
-// As is a command that the holder of a token has requested.
+// As is a command that the bearer of a token has requested.
 type As struct {
 	Token   string // ID of the token
 	Command Command
 }
 
-// WithToken returns a command as the request of a token. If token is empty, it returns c.
+// WithToken returns a command as the client call of a token. If token is empty, it returns c.
 func WithToken(token string, c Command) Command {
 	if token == "" {
 		return c
@@ -279,7 +279,7 @@ func (s *State) coversSubmit(t *Token, c *Submit) Result {
 
 // coversUniqueKey checks that the token applies to the task that holds a unique key, if there is one.
 func (s *State) coversUniqueKey(t *Token, key string) Result {
-	h, held := s.uniqueKeys.holder(key)
+	h, held := s.uniqueKeys.owner(key)
 	if !held || h.expired(s.Clock) {
 		return Result{Code: OK}
 	}

@@ -23,7 +23,7 @@ const (
 	RoleCall Role = "call"
 )
 
-// Right is the permission for one kind of request. Rights can be combined with '|'.
+// Right is the permission for one kind of client call. Rights can be combined with '|'.
 type Right uint8
 
 // The rights.

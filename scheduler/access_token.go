@@ -33,7 +33,7 @@ type Token struct {
 	Created    int64  // log time
 	Expires    int64  // log time; 0: never
 	By         string // token that created this one
-	Generation uint64 // generation of the authority that the holder trusts, see Trust
+	Generation uint64 // generation of the authority that the bearer trusts, see Trust
 	Used       bool   // a node has joined with it
 
 	predecessors []string // revoked tokens whose work it has inherited, see handOvers
@@ -305,8 +305,8 @@ func (s *State) Tokens() []*Token { return s.access.tokens.all() }
 // TokenWithKey returns the token that has a key, or nil.
 func (s *State) TokenWithKey(key Fingerprint) *Token { return s.access.tokens.byKey[key] }
 
-// NodePrefix begins the token ID of a request that was made with the key of a node. The ID of the
-// node follows. Such a request has all rights.
+// NodePrefix begins the token ID of a client call that was made with the key of a node. The ID of the
+// node follows. Such a client call has all rights.
 const NodePrefix = "node:"
 
 // ValidToken returns the token with an ID. The code is Denied if the token was revoked or has

@@ -24,7 +24,7 @@ func newBlobStore(rec Records) blobStore {
 }
 
 // upload stores a chunk. A worker never needs all that an uploader can have at once, so at this limit its oldest
-// chunks are those of attempts that have ended without a result. They make room. A report that still
+// chunks are those of attempts that have ended without a result. They make space. A report that still
 // needs one of them gets the answer Missing.
 func (b *blobStore) upload(u *Upload, workers *workerList, now int64, level uint64) Result {
 	if u.inFile() {
@@ -43,7 +43,7 @@ func (b *blobStore) upload(u *Upload, workers *workerList, now int64, level uint
 }
 
 // limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers could fill
-// the room for unused chunks with the beginnings of their values, and then wait for each other. So the worker
+// the space for unused chunks with the beginnings of their values, and then wait for each other. So the worker
 // that has sent the most can go beyond it.
 func (b *blobStore) limitsFor(owner string, workers *workerList, level uint64) uploadLimits {
 	busy := func(id string) bool {

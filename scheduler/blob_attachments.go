@@ -11,7 +11,7 @@ import (
 
 // A task, a job or a schedule holds its attachments while it can still run: a task until it succeeds, a
 // retry of its job replaces it, or it is removed; a job until it succeeds or expires. Their records keep
-// the manifests, so that a repeated request can be compared. A task holds its output files until it is removed.
+// the manifests, so that a repeated client call can be compared. A task holds its output files until it is removed.
 //
 // A task does not hold what it gets from its job, because it runs only while that job is open. Nor does it hold
 // the program of its deployment, which holds the attachments of all its kept versions.

@@ -404,7 +404,7 @@ func TestLimitsOfSpares(t *testing.T) {
 	}
 }
 
-// Full disks leave room for small output files, and for the results of cells.
+// Full disks leave space for small output files, and for the results of cells.
 func TestFullDisksLimitOutputFiles(t *testing.T) {
 	s := newSecuredState(t)
 	for _, c := range []Command{&RaiseLevel{NewestLevel}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: runsEverything}, &WorkerUp{Worker: "cells", Incarnation: 1, Slots: 1},

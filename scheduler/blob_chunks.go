@@ -168,7 +168,7 @@ func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 	c.rec.Put(countKey(h), wire.AppendUint(wire.AppendUint([]byte{recordVersion}, n.refs), n.size))
 }
 
-// endedLeaseBytes is the room that endOldestLeases makes, so that few uploads examine all leases.
+// endedLeaseBytes is the space that endOldestLeases makes, so that few uploads examine all leases.
 const endedLeaseBytes = 32 << 20
 
 func (c *chunkStore) endOldestLeases(owner string, limit uint64) {

@@ -10,7 +10,7 @@ import (
 )
 
 // Limits of programs, attached files and output files. The limits of finished tasks do not count them,
-// and the farm never removes them early to make room.
+// and the farm never removes them early to make space.
 const (
 	MaxFileBytes     = 64 << 30       // bytes of all values, each counted once
 	MaxAttachedBytes = 1<<30 + 32<<20 // bytes of one value: an executable, or a bundle with its index

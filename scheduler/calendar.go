@@ -34,10 +34,10 @@ func (s *State) setShift(c *SetShift) Result {
 	if c.Shift == s.Shift {
 		return Result{Code: Duplicate}
 	}
-	if s.rest.redating.by != 0 {
+	if s.pending.redating.by != 0 {
 		return refuse(Conflict, "the last correction of the calendar has not reached all tasks yet")
 	}
-	s.rest.redating = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
+	s.pending.redating = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
 	s.Shift = c.Shift
 	s.redateMore()
 	s.startDelayed()
@@ -55,7 +55,7 @@ func (r *redatingRange) contains(t *TaskRecord) bool { return r.behind < t.Order
 
 // redateMore moves the dates of a portion of the tasks.
 func (s *State) redateMore() {
-	r := &s.rest.redating
+	r := &s.pending.redating
 	if r.by == 0 {
 		return
 	}
@@ -72,9 +72,9 @@ func (s *State) redateMore() {
 // redate moves the dates of a task if the correction has not reached it yet. The caller must take it out of the range.
 func (s *State) redate(t *TaskRecord) {
 	hasDates := t.awaitsDate(s.due()) || t.hasDateDeadline()
-	if hasDates && s.rest.redating.contains(t) {
+	if hasDates && s.pending.redating.contains(t) {
 		s.spend(redating, t)
-		s.moveDates(t, s.rest.redating.by)
+		s.moveDates(t, s.pending.redating.by)
 	}
 }
 

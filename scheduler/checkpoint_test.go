@@ -233,7 +233,7 @@ func TestCheckpointsFillTheFarm(t *testing.T) {
 			s.reload()
 			s.refused(s.saving("one", 2, "x"), Limit, "remove failed and cancelled tasks")
 			c.Number++
-			s.do(c) // a replacement needs no room
+			s.do(c) // a replacement needs no space
 			s.end("many", Success)
 			s.do(s.saving("one", 3, "x"))
 		})

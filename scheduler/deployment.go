@@ -251,7 +251,7 @@ func (s *State) deploymentAllowed(d *Deployment) Result {
 func (d *Deployment) partsAllowed() Result {
 	switch {
 	case !ValidName(strings.ReplaceAll(d.Pattern, "*", "x")):
-		return refuse(Invalid, "%.200q is no pattern of namespaces: use a name, in which '*' stands for any text", d.Pattern)
+		return refuse(Invalid, "invalid namespace pattern %.200q: use a name, in which '*' stands for any text", d.Pattern)
 	case d.Attached.parts()&kinds.Executables == 0:
 		return refuse(Invalid, "a deployment needs a compiled program")
 	case d.Attached.Input != nil, d.Attached.HasPlain(), kinds.FolderIn(d.Needs) != "":
@@ -330,7 +330,7 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 	if waiting, method := s.findCaller(c.Pattern, calls, func(string) bool { return true }); waiting != "" && !c.Force {
 		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them", waiting, method)
 	}
-	if left := s.cancelCalls(note{name: c.Pattern}, calls); len(left) > 0 {
+	if left := s.cancelCalls(pendingEvent{name: c.Pattern}, calls); len(left) > 0 {
 		s.switchCalls(left, nil) // as Load would find them
 	}
 	s.removeVersions(s.Versions(c.Pattern))

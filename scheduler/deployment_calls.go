@@ -254,9 +254,9 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		}
 		t.Options.deployment = d
 		s.memory.backlogs.move(t)
-		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
+		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequirement
 		s.placement.SetPool(&t.placing, t.deployedPool())
-		s.updateRequest(t)
+		s.updateRequirement(t)
 		s.updateBars(t)
 		s.updateSide(t)
 	}

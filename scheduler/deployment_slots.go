@@ -155,7 +155,7 @@ const (
 
 // SlotHolders returns one running call of each deployment whose slow calls have slots of the worker for which other calls
 // have waited for some time. now is a log time.
-func (w *Worker) SlotHolders(now int64) (holders []*TaskRecord) {
+func (w *Worker) SlotHolders(now int64) (occupants []*TaskRecord) {
 	hasWaited := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*TaskRecord)
 		return t.Deployment() != nil && now-max(t.Submitted, t.NotBefore) >= longWait
@@ -171,8 +171,8 @@ func (w *Worker) SlotHolders(now int64) (holders []*TaskRecord) {
 		}
 		examined[d] = true
 		if w.place.LoadIn(o) >= w.place.SlotsIn(o) && slices.ContainsFunc(w.place.WaitingFor(o), hasWaited) {
-			holders = append(holders, t)
+			occupants = append(occupants, t)
 		}
 	}
-	return holders
+	return occupants
 }

@@ -81,7 +81,7 @@ func (s *State) planSwitch(c *Deploy) (plan []*patternSwitch) {
 	var newest uint64
 	for _, part := range c.parts() {
 		p := &patternSwitch{next: part.Deployment, base: part.Base, changed: part.Changed, from: part.Deployment.Pattern}
-		if _, exists := s.deployments.position(p.from); !exists && part.Widens != "" { // a repeated request finds the wider pattern
+		if _, exists := s.deployments.position(p.from); !exists && part.Widens != "" { // a repeated client call finds the wider pattern
 			p.from = part.Widens
 		}
 		p.kept = s.Versions(p.from)

@@ -32,7 +32,7 @@
 //	deadlineList     the tasks that have a deadline
 //	dependencies     the tasks that wait for others
 //	blockedTasks     the tasks that wait for a change of a namespace
-//	uniqueKeys       the holders of unique keys
+//	uniqueKeys       the owners of unique keys
 //	checkpointList   the progress that attempts have saved for later ones
 //	unfinishedTasks  the tasks that a retry of their job must handle
 //	removalList      the removed jobs of which tasks may remain
@@ -44,7 +44,7 @@
 //	messageList      the waiting messages and timers of methods, by namespace
 //	reusableTasks    the successful tasks of each fingerprint
 //	memoryAccount    the memory of the live tasks and open jobs, its backlogs and its limit
-//	rest             the changes of many tasks that later entries continue, see portion.go
+//	pending          the changes of many tasks that later entries continue, see portion.go
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
@@ -96,7 +96,7 @@
 //   - An attempt that ends as Unfit or Disturbed uses no retry (task_fault.go). A task whose attempts are returned too
 //     often shows as a problem (task_circling.go).
 //   - Failures mark a worker for their work (worker_health.go), and a worker on which the inputs of a job fail in a row
-//     rests (worker_streak.go).
+//     cools down (worker_streak.go).
 //   - Drains and stops by operators belong to the name of a worker, and outlast its record (worker_order.go).
 //   - A worker machine belongs to its token, whose patterns keep other tasks from it (worker_machine.go).
 //

@@ -64,7 +64,7 @@ func (s *State) loadFull() error {
 }
 
 // roomForCommand refuses a command that adds tasks or data while the farm takes no new work. It
-// accepts a repeated request, because the answer adds nothing.
+// accepts a repeated client call, because the answer adds nothing.
 func (s *State) roomForCommand(c Command) Result {
 	if s.full == "" || !s.adds(c) {
 		return Result{Code: OK}

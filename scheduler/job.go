@@ -423,7 +423,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 			j.LastFold = t.ID
 		}
 		if t.inputsDone > 0 {
-			j.noteFolded(t, s.Level)
+			j.recordFolded(t, s.Level)
 		}
 	case t.FoldOf != "":
 		j.FoldFailed++

@@ -39,8 +39,8 @@ func (s *State) awaitBegin(j *Job) {
 	}
 }
 
-// noteEndOfBegin tells a job that a task has ended, if that task begins its fold.
-func (s *State) noteEndOfBegin(t *TaskRecord) {
+// recordEndOfBegin tells a job that a task has ended, if that task begins its fold.
+func (s *State) recordEndOfBegin(t *TaskRecord) {
 	id, ok := strings.CutSuffix(t.ID, names.BeginSuffix)
 	if !ok {
 		return

@@ -84,7 +84,7 @@ func newFoldGuard(c *OpenJob, level uint64) *FoldGuard {
 	return &FoldGuard{variables: slices.Compact(slices.Sorted(slices.Values(c.Variables)))}
 }
 
-// begin notes the task that has reset the variables. g can be nil.
+// begin records the task that has reset the variables. g can be nil.
 func (g *FoldGuard) begin(t *TaskRecord) {
 	if g != nil {
 		g.fresh, g.since = true, t.seq

@@ -73,8 +73,8 @@ func passedRecord(rec Records, j *Job) (key string, b []byte) {
 	return key, b
 }
 
-// noteFolded notes the success of a fold task that had results.
-func (j *Job) noteFolded(t *TaskRecord, level uint64) {
+// recordFolded records the success of a fold task that had results.
+func (j *Job) recordFolded(t *TaskRecord, level uint64) {
 	if !j.keepsPositions(level) {
 		return
 	}
@@ -90,9 +90,9 @@ func (j *Job) noteFolded(t *TaskRecord, level uint64) {
 	p.batch, p.part = batch, part
 }
 
-// noteFailedInputs notes a batch of n inputs that ends with results and failures. A fold takes all results of a task
+// recordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes all results of a task
 // together, so an input that has failed before one of them loses its turn.
-func (j *Job) noteFailedInputs(indexes []uint32, n, level uint64) {
+func (j *Job) recordFailedInputs(indexes []uint32, n, level uint64) {
 	if len(indexes) == 0 || !j.keepsPositions(level) {
 		return
 	}

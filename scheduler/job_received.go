@@ -74,7 +74,7 @@ func readSpans(r *wire.Reader) (l Spans) {
 	return l
 }
 
-// KnowsInputs reports whether Received has all inputs of the job. It does not if the job is no map, or has got
+// KnowsInputs reports whether Received has all inputs of the job. It does not if the job is not a map, or has got
 // inputs below the level JobRules.
 func (j *Job) KnowsInputs() bool {
 	n := uint64(0)

@@ -14,7 +14,7 @@ import (
 // fold task. A task with many inputs needs several commands, and the last one has Last set.
 //
 // Round is the number of the retry. Its first Replace opens the job again, and determines the
-// tasks that it can replace: those that had failed by then. A repeated request therefore
+// tasks that it can replace: those that had failed by then. A repeated client call therefore
 // continues the same retry.
 //
 // The retry of a cancelled job has two further steps, see job_resume.go.
@@ -372,9 +372,9 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 		s.checkpoints.handOver(t.ID, c.Checkpoints[i], n.ID)
 	}
 	n.inheritSetback(t, s.Level)
-	s.noteStarter(n)
+	s.recordStarter(n)
 	s.widenConfinement(n)
-	j.noteRetried(n, s.Level)
+	j.recordRetried(n, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)
 }
@@ -385,11 +385,11 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, facts: s.factsInJob(t)}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
-		n.Options.request, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
-		if !t.State.Final() && n.hasDateDeadline() && s.rest.redating.contains(t) {
-			n.Options.Deadline = max(n.Options.Deadline+s.rest.redating.by, 1)
+		n.Options.retryID, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
+		if !t.State.Final() && n.hasDateDeadline() && s.pending.redating.contains(t) {
+			n.Options.Deadline = max(n.Options.Deadline+s.pending.redating.by, 1)
 		}
-		s.noteEndStates(n)
+		s.recordEndStates(n)
 		n.renewDeadline(s.Clock)
 	}
 	return n

@@ -234,7 +234,7 @@ func (s *State) mustGiveWay(t *TaskRecord, now int64) bool {
 }
 
 // isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine that may hang, while a
-// proven worker has room. The task must be able to get a further second attempt.
+// proven worker has capacity. The task must be able to get a further second attempt.
 func (s *State) isMisplaced(t *TaskRecord, now int64) bool {
 	a, j := t.SecondAttempt(), s.jobs[t.Job]
 	if s.Level < SickMachines || a == nil || t.race().mishaps+1 >= maxMishaps || !j.straggles(a, now, s.Level) {

@@ -68,7 +68,7 @@ func (s *State) limitFailures(c *LimitFailures) Result {
 	case j.Stop.After == c.StopAfter:
 		return Result{Code: Duplicate}
 	case c.StopAfter > 0 && !j.KnowsInputs():
-		return refuse(Conflict, "job %s cannot have a limit of failed inputs, because it is no map or began below feature level %d", j.ID, JobRules)
+		return refuse(Conflict, "job %s cannot have a limit of failed inputs, because it is not a map or began below feature level %d", j.ID, JobRules)
 	}
 	j.Stop.After = c.StopAfter
 	if j.Finished != 0 {
@@ -112,7 +112,7 @@ func (s *State) countFailedInputs(t *TaskRecord, indexes []uint32) {
 	if j == nil {
 		return
 	}
-	j.noteFailedInputs(indexes, p.Count, s.Level)
+	j.recordFailedInputs(indexes, p.Count, s.Level)
 	for _, i := range indexes {
 		if position := p.First + uint64(i); position < p.End() && j.countsFailureAt(position) {
 			s.countFailure(j, position)
@@ -187,9 +187,9 @@ func endFailures(rec Records, j *Job) {
 	}
 }
 
-// noteRetried notes that a task of the job has become live. Until the tasks that replace failed inputs have ended, it is
+// recordRetried records that a task of the job has become live. Until the tasks that replace failed inputs have ended, it is
 // unknown where the job stops, so its fold waits for them.
-func (j *Job) noteRetried(t *TaskRecord, level uint64) {
+func (j *Job) recordRetried(t *TaskRecord, level uint64) {
 	if level >= JobRules && t.retriedInput().Count > 0 {
 		j.Stop.retried++
 	}

@@ -71,7 +71,7 @@ func (s *State) talliedJob(t *TaskRecord) *Job {
 	return s.jobs[t.Job]
 }
 
-// openTally returns the Tally of a worker, or nil if the job has no room for it.
+// openTally returns the Tally of a worker, or nil if the job has no space for it.
 func (s *State) openTally(j *Job, worker string) *Tally {
 	i, found := j.Tallies.index(worker)
 	switch {

@@ -144,7 +144,7 @@ func TestTurnsHaveNoMemory(t *testing.T) {
 }
 
 // A task that needs the whole worker gets its turn too, although the small tasks of another user were first.
-func TestLargeRequestGetsItsTurn(t *testing.T) {
+func TestLargeRequirementGetsItsTurn(t *testing.T) {
 	l := newLab(t, 4, 4)
 	l.submit("a", 20, cpus(1))
 	l.submit("b", 1, cpus(4))

@@ -179,9 +179,9 @@ const (
 	// revokedCancellations is the level from which a task that is being cancelled ends when it is revoked. Otherwise it
 	// waits for its turn and for a worker, which may never come. See task_attempt.go.
 	revokedCancellations = 5
-	// notedDuplicates is the level from which a task records its submissions that created no task because of a unique
+	// recordedDuplicates is the level from which a task records its submissions that created no task because of a unique
 	// key. See task_duplicates.go.
-	notedDuplicates = 5
+	recordedDuplicates = 5
 	// EndedBackoffs is the level from which a Retry lets a task in its backoff start now. See task_retry.go.
 	EndedBackoffs = 5
 	// separateRuns is the level from which no two inputs of a job get their result from the same run. See task_reuse.go.
@@ -189,7 +189,7 @@ const (
 	// NamedFiles is the level from which fingerprints have ReuseTerms, and from which each task that must run ends the
 	// reuse of the earlier ones with the same work. See task_reuse.go.
 	NamedFiles = 5
-	// RestingWorkers is the level from which a job records what each worker has done, and from which a worker rests when
+	// RestingWorkers is the level from which a job records what each worker has done, and from which a worker cools down when
 	// the inputs of a job keep failing there. See worker_streak.go.
 	RestingWorkers = 5
 	// HeldJobs is the level from which a job has an Attendance, see job_attend.go.
@@ -206,12 +206,12 @@ const (
 	WaitingHandlers = 6
 	// WorkNamespaces is the level from which a token with the role work can have patterns of namespaces.
 	WorkNamespaces = 6
-	// notedDrops is the level from which a task fails if another handler holds the unique key of its subtask, and from
+	// recordedDrops is the level from which a task fails if another handler holds the unique key of its subtask, and from
 	// which its causes name other subtasks and writes without an effect. See task_duplicates.go.
-	notedDrops = 6
-	// notedExpiries is the level from which the state counts the failed tasks that a short Keep has removed. See
+	recordedDrops = 6
+	// recordedExpiries is the level from which the state counts the failed tasks that a short Keep has removed. See
 	// retention_expired.go.
-	notedExpiries = 6
+	recordedExpiries = 6
 	// EndedUploads is the level from which unused chunks go with their job, and with the command EndUploads.
 	EndedUploads = 6
 	// Methods is the level from which a program can run in a namespace. Its attached input has the arguments of its method.
@@ -277,8 +277,8 @@ const (
 	finalAnswers = 8
 	// followingTasks is the level from which a submission can name the task that it follows. See task_following.go.
 	followingTasks = 8
-	// committedEffects is the level from which code that can act outside farm is not assigned in advance. See worker_ahead.go.
-	committedEffects = 8
+	// committedSideEffects is the level from which code that can act outside farm is not assigned in advance. See worker_ahead.go.
+	committedSideEffects = 8
 	// ownBacklogs is the level from which a full account of memory stops only the work that adds to a backlog. See memory_backlog.go.
 	ownBacklogs = 8
 	// waitingSchedules is the level from which a schedule waits for room instead of skipping a run. See schedule.go.
@@ -288,8 +288,8 @@ const (
 	services = 8
 	// pausesInAllAllocations is the level from which machinePause also applies in the allocations of "farm worker --slurm".
 	pausesInAllAllocations = 8
-	// notedPasses is the level from which a task has a cause if its unique key passes on within its period. See task_duplicates.go.
-	notedPasses = 8
+	// recordedPasses is the level from which a task has a cause if its unique key passes on within its period. See task_duplicates.go.
+	recordedPasses = 8
 	// singleAttempts is the level from which a worker with ownAllocationNeed gets nothing in advance.
 	singleAttempts = 8
 	// messageOrigins is the level from which a message knows the client's task that has caused it. See task_origin.go.

@@ -175,7 +175,7 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 	}
 	own, hasSuccessor := s.backlogOf(t), false
 	failures := backlogID{stock: failureStock}
-	isRepair := t.timing().request != nil // somebody has retried it
+	isRepair := t.timing().retryID != nil // somebody has retried it
 	for _, c := range children {
 		child := s.sketch(c, t)
 		next := s.backlogOf(child)

@@ -331,7 +331,7 @@ func (d *namespaceStore) conditionsHold(n *NamespaceRecord, c *Delta) bool {
 // clear removes the items and the history of a namespace, and ends its placement.
 func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	if n.Exists() {
-		d.noteDrop(n, now, level)
+		d.retireStamp(n, now, level)
 		sorted.Delete(&d.existing, n.Name)
 	}
 	d.removeTrail(n)

@@ -9,13 +9,13 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// A large namespace stays on its holder, even if the holder is busy and another worker has room. The holder gets the
+// A large namespace stays on its holder, even if the holder is busy and another worker has capacity. The holder gets the
 // task in advance, and returns it when the task has waited as long as a move would take. After maxStays such
 // attempts, the task goes to any worker.
 //
 // That rule alone could leave all large namespaces on one worker, where they wait for each other in every step.
 // So a namespace also moves if that spreads the large namespaces more evenly, and if the next steps will repay the
-// move. Each such move reduces the imbalance, so the namespaces come to rest.
+// move. Each such move reduces the imbalance, so the namespaces stop moving.
 
 const (
 	maxStays      = 2   // attempts of a task that wait on a busy holder, without failed attempts

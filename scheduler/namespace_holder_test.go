@@ -82,8 +82,8 @@ func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
 	}
 }
 
-// TestLargeNamespacesSpreadAndRest runs rounds of steps in random order, and loads the state again between them.
-func TestLargeNamespacesSpreadAndRest(t *testing.T) {
+// TestLargeNamespacesSpreadAndStay runs rounds of steps in random order, and loads the state again between them.
+func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 	for seed, took := range []int64{5e6, 30e6, 200e6} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 		b := newHolder(t, stayingNamespaces, 8, 30<<20)

@@ -22,8 +22,8 @@ func (d *namespaceStore) stamp(name string) Stamp {
 // while the clock stood still. Later changes get a greater value, so that no stamp occurs twice.
 const droppedKey = "X"
 
-// noteDrop keeps the stamp of a namespace that is about to be cleared from occurring again.
-func (d *namespaceStore) noteDrop(n *NamespaceRecord, now int64, level uint64) {
+// retireStamp keeps the stamp of a namespace that is about to be cleared from occurring again.
+func (d *namespaceStore) retireStamp(n *NamespaceRecord, now int64, level uint64) {
 	if level >= Transactions && n.Changed >= d.changeTime(now) {
 		d.dropped = n.Changed
 		d.rec.Put(droppedKey, wire.AppendInt([]byte{recordVersion}, d.dropped))

@@ -162,8 +162,8 @@ func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 		t.addRemark("the removal of %s has cancelled %s", n.Name, s.timerList(t, timers))
 	}
 	s.remarkOnEndedRequests(t, n.Name)
-	s.ties().clear(n.Name)                                                      // their live tasks are among its own messages
-	s.cancelCalls(note{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
+	s.ties().clear(n.Name)                                                              // their live tasks are among its own messages
+	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
 	s.clearNamespace(n)
 	return Result{Code: OK}
 }

@@ -29,13 +29,13 @@ func checkWorkers(s *State) error {
 		if load != w.place.Load() {
 			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
-		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
+		hasCapacity := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
 		if slices.ContainsFunc(slices.Concat(w.tasks, candidates(s)), func(x *TaskRecord) bool { return x.Requirements() != nil }) {
-			hasRoom = hasRoom && load < int(w.Slots) // nothing is booked in advance beside such a task
+			hasCapacity = hasCapacity && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
 		for _, c := range candidates(s) {
-			couldStart := s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c)
-			if couldStart && !sharesLimitWithRequest(s, c) {
+			couldStart := s.full == "" && hasCapacity && fitting(w, c) && !avoids(s, w, c) && s.canStart(c)
+			if couldStart && !sharesLimitWithRequirement(s, c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
 		}
@@ -51,9 +51,9 @@ func checkWorkers(s *State) error {
 	return nil
 }
 
-// sharesLimitWithRequest reports whether another candidate within a limit of t may have reserved
+// sharesLimitWithRequirement reports whether another candidate within a limit of t may have reserved
 // a worker. Its reservation also keeps a place within that limit.
-func sharesLimitWithRequest(s *State, t *TaskRecord) bool {
+func sharesLimitWithRequirement(s *State, t *TaskRecord) bool {
 	name, key := namesOf(t)
 	q := s.queueState(name)
 	return slices.ContainsFunc(candidates(s), func(x *TaskRecord) bool {
@@ -149,7 +149,7 @@ func checkReady(s *State) error {
 				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)
 			}
 			if !n.tasks[0].placing.IsCandidate() {
-				return fmt.Errorf("namespace %s can be assigned and is no candidate", n.Name)
+				return fmt.Errorf("namespace %s can be assigned and is not a candidate", n.Name)
 			}
 		} else if len(n.tasks) > 0 && !n.tasks[0].IsTransaction() && n.tasks[0].placing.IsCandidate() {
 			return fmt.Errorf("namespace %s is a candidate without a reason", n.Name)

@@ -71,7 +71,7 @@ func (s *State) mustHold(t *TaskRecord) bool {
 		return false
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
-	return isDoomed || s.steps.isEnding(t) || s.rest.wakesIn(t)
+	return isDoomed || s.steps.isEnding(t) || s.pending.wakesIn(t)
 }
 
 // Below the level revokedCancellations, a task that is being cancelled can return to its queue.
@@ -122,7 +122,7 @@ func (s *State) takesTurn(t *TaskRecord) bool {
 	isNew := t.Order > s.entry.order // the size of the entry limits their number, but not their bytes
 	mayGo := isNew || s.mayDo(turning)
 	if !mayGo || !s.mayDo(t.Kind.chore()) || s.mustHold(t) {
-		s.rest.turns = append(s.rest.turns, t)
+		s.pending.turns = append(s.pending.turns, t)
 		return false
 	}
 	if !isNew {
@@ -134,8 +134,8 @@ func (s *State) takesTurn(t *TaskRecord) bool {
 // offerTurns begins an entry with the tasks that takesTurn has put off. It sorts them by their
 // Order, because a replica that has just loaded its state knows no other order.
 func (s *State) offerTurns() {
-	list := s.rest.turns
-	s.rest.turns = nil
+	list := s.pending.turns
+	s.pending.turns = nil
 	slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	for _, t := range slices.Compact(list) {
 		switch {
@@ -155,8 +155,8 @@ func (s *State) loadTurns() {
 		return
 	}
 	for _, n := range s.workerless {
-		s.rest.turns = append(s.rest.turns, n.tasks[0])
+		s.pending.turns = append(s.pending.turns, n.tasks[0])
 	}
-	s.rest.turns = append(s.rest.turns, s.commits...)
+	s.pending.turns = append(s.pending.turns, s.commits...)
 	s.workerless, s.commits = nil, nil
 }

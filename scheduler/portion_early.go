@@ -19,12 +19,12 @@ import (
 func (s *State) makeWayFor(c *Submit) {
 	first := s.deadlines.first()
 	someAreOverdue := first != nil && s.isOverdue(first)
-	if u := c.Options.unique(); u != nil && (someAreOverdue || s.rest.remains()) {
-		if holder := s.tasks[s.UniqueHolder(u.Key)]; holder != nil { // the submission would be lost as its duplicate
-			s.endIfDoomed(holder)
+	if u := c.Options.unique(); u != nil && (someAreOverdue || s.pending.remains()) {
+		if owner := s.tasks[s.UniqueHolder(u.Key)]; owner != nil { // the submission would be lost as its duplicate
+			s.endIfDoomed(owner)
 		}
 	}
-	timersAreBehind := s.rest.lag > 0 || s.rest.redating.by != 0
+	timersAreBehind := s.pending.lag > 0 || s.pending.redating.by != 0
 	if timersAreBehind && c.Delay == 0 && s.mayDo(hastening) {
 		s.startTimersAhead(s.sketch(c, nil))
 	}
@@ -71,8 +71,8 @@ func (s *State) startTimersAhead(t *TaskRecord) {
 
 // startOf returns the start time of a delayed task, including a pending correction of the calendar.
 func (s *State) startOf(t *TaskRecord) int64 {
-	if t.awaitsDate(s.due()) && s.rest.redating.contains(t) {
-		return t.NotBefore + s.rest.redating.by
+	if t.awaitsDate(s.due()) && s.pending.redating.contains(t) {
+		return t.NotBefore + s.pending.redating.by
 	}
 	return t.askedStart()
 }

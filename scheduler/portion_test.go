@@ -9,11 +9,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// hasRest reports whether later entries must continue a chore.
-func (s *State) hasRest() bool {
+// hasPendingChanges reports whether later entries must continue a chore.
+func (s *State) hasPendingChanges() bool {
 	first := s.deadlines.first()
 	someAreOverdue := first != nil && s.isOverdue(first)
-	remains := s.rest.remains() || len(s.folding) > 0 || someAreOverdue
+	remains := s.pending.remains() || len(s.folding) > 0 || someAreOverdue
 	return s.Level >= portions && remains
 }
 
@@ -181,7 +181,7 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 	}
 	f.state.Effects()
 	succeeded, turns := map[string]int{}, map[string]int{}
-	noteTurns := func() {
+	recordTurns := func() {
 		for _, x := range f.state.Effects() {
 			if x.Kind == TaskEnded && x.Task.State == Succeeded {
 				succeeded[x.Task.Namespace]++
@@ -204,13 +204,13 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 			t.Fatalf("a replica that has loaded its state differs: %v", err)
 		}
 		mostChanged = max(mostChanged, changedRecords(before, f.state.settled()))
-		noteTurns()
+		recordTurns()
 	}
 	for len(f.state.Assigned("w")) > 0 {
 		f.report(Success)
 	}
-	noteTurns()
-	if len(f.state.tasks)+len(f.state.jobs) > 0 || f.state.hasRest() {
+	recordTurns()
+	if len(f.state.tasks)+len(f.state.jobs) > 0 || f.state.hasPendingChanges() {
 		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks), len(f.state.jobs))
 	}
 	for i := range crowdSize {
@@ -254,7 +254,7 @@ func TestOtherQueuePassesOverdueTasks(t *testing.T) {
 	}
 	f.state.Advance(crowdTime)
 	f.must(&Submit{ID: "pay", Kind: Run, Options: &TaskOptions{Queue: "payments"}})
-	if got := f.state.Assigned("w"); !f.state.hasRest() || len(got) != 1 || got[0].ID != "pay" {
+	if got := f.state.Assigned("w"); !f.state.hasPendingChanges() || len(got) != 1 || got[0].ID != "pay" {
 		t.Errorf("the worker has %d tasks, want only the payment while others are overdue", len(got))
 	}
 }
@@ -349,10 +349,10 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 	}
 	f.must(&SetQueue{Name: DefaultQueue, Paused: new(true)}, &WorkerUp{Worker: "new", Incarnation: 1, Slots: 1})
 	f.must(&Submit{ID: "fresh", Kind: Run})
-	for f.state.Advance(2 * second); f.state.hasRest(); {
+	for f.state.Advance(2 * second); f.state.hasPendingChanges(); {
 		f.state.Advance(f.state.Clock)
 	}
-	for commands := []Command{&SetQueue{Name: DefaultQueue, Paused: new(false)}}; commands != nil || f.state.hasRest(); commands = nil {
+	for commands := []Command{&SetQueue{Name: DefaultQueue, Paused: new(false)}}; commands != nil || f.state.hasPendingChanges(); commands = nil {
 		before := f.state.settled()
 		f.state = mustLoad(maps.Clone(before))
 		if commands == nil && f.state.NextDeadline() != f.state.Clock {

@@ -66,9 +66,9 @@ func (sp *expectedNamespace) restorable(v uint64) bool {
 	return v > 0 && v <= uint64(len(sp.versions)) && v+HistoryVersions > uint64(len(sp.versions))
 }
 
-// note records the effects of a command.
-func (h *history) note(s *State, c Command, effects []Effect) error {
-	if err := h.flow.note(s, effects); err != nil {
+// record follows the effects of a command.
+func (h *history) record(s *State, c Command, effects []Effect) error {
+	if err := h.flow.record(s, effects); err != nil {
 		return err
 	}
 	h.recordLive(s, c, effects)
@@ -152,7 +152,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 func (h *history) check(s *State) error {
 	checks := []func(*State) error{checkLines, checkSchedules, h.checkNamespaces, checkParts, checkJobs, checkRetained, checkParked,
 		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
-	if !s.hasRest() {
+	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkWorkers, checkClaims, checkBlocked, checkReady, checkNeeds, h.flow.check, checkDue, h.checkDependents, checkOrdered)
 	}
 	for _, fn := range checks {
@@ -344,8 +344,8 @@ func playHistory(t *rapid.T, g *traffic, next func() Command) {
 	steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
 	for i := range steps {
 		step(t, g, next, h, twins)
-		loadsRest := s.hasRest() && g.one(2+len(twins))
-		if g.one(40) || loadsRest {
+		loadsPending := s.hasPendingChanges() && g.one(2+len(twins))
+		if g.one(40) || loadsPending {
 			twins = append(twins, s.twin())
 		}
 		if g.one(20) {
@@ -366,7 +366,7 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 	s := g.s
 	now, blocked := g.advance(), s.blockedStamps()
 	s.Advance(now)
-	if err := h.note(s, &Tick{}, s.effects); err != nil {
+	if err := h.record(s, &Tick{}, s.effects); err != nil {
 		t.Fatalf("advance: %v", err)
 	}
 	if err := blocked.check(s); err != nil {
@@ -386,7 +386,7 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 	if err := errors.Join(was.check(s), blocked.check(s)); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	if err := h.note(s, c, s.effects[began:]); err != nil {
+	if err := h.record(s, c, s.effects[began:]); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
 	if err := h.check(s); err != nil {
@@ -488,7 +488,7 @@ func TestRestore(t *testing.T) {
 				c.Kind, c.Body = Restore, RestoreBody(g.version("n0"))
 			}
 			s.Step(c)
-			if err := h.note(s, c, s.Effects()); err != nil {
+			if err := h.record(s, c, s.Effects()); err != nil {
 				t.Fatal(err)
 			}
 			if err := h.checkNamespaces(s); err != nil {

@@ -132,7 +132,7 @@ func (w *Worker) assigned() []*TaskRecord {
 
 // UniqueHolder returns the ID of the task that holds a unique key, or "".
 func (s *State) UniqueHolder(key string) string {
-	h, there := s.uniqueKeys.holder(key)
+	h, there := s.uniqueKeys.owner(key)
 	if !there || h.expired(s.Clock) {
 		return ""
 	}

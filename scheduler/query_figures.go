@@ -4,7 +4,7 @@ import "slices"
 
 // This file has figures for monitoring. Step never reads them, so they may differ between replicas.
 
-// Waiting reports whether a task could start if a worker had room, its turn had come and no limit
+// Waiting reports whether a task could start if a worker had capacity, its turn had come and no limit
 // held it back. QueueInfo.Waiting counts these tasks.
 func (s *State) Waiting(t *TaskRecord) bool {
 	return t.State == Queued && t.placing.Joined() && !t.awaiting && !t.Blocked() && t.NotBefore <= s.due()
@@ -23,8 +23,8 @@ type LostAttempt struct {
 	Started, Ended int64 // log time
 }
 
-// noteLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
-func (l *workerList) noteLost(begun []*TaskRecord, now int64) {
+// recordLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
+func (l *workerList) recordLost(begun []*TaskRecord, now int64) {
 	if len(l.lost) > 0 && l.lost[0].Ended != now {
 		l.lost = nil
 	}
@@ -64,7 +64,7 @@ type LimitUsage struct {
 	Object    string // the fullest queue, or the fullest namespace if it uses more than half of the limit; or empty
 }
 
-// Usage returns the usage of a limit at which the farm refuses requests.
+// Usage returns the usage of a limit at which the farm refuses client calls.
 func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
 	return LimitUsage{Name: name, Used: uint64(used), Max: uint64(limit)}
 }
@@ -104,8 +104,8 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("keys", p.Keys(), maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
 		Usage("needs", p.NeedsSets(), MaxNeedsSets),
-		Usage("requirements", p.Requests(false), MaxRequirements),
-		Usage("keyed_requirements", p.Requests(true), MaxKeyedRequirements),
+		Usage("requirements", p.Requirements(false), MaxRequirements),
+		Usage("keyed_requirements", p.Requirements(true), MaxKeyedRequirements),
 		Usage("namespaces", s.namespaces.count(), maxNamespaces(s.Level)),
 		Usage("upload_bytes", s.blobs.chunks.leasedBytes, uploadLimitsAt(s.Level).bytes),
 		Usage("file_bytes", s.blobs.files.bytes, MaxFileBytes),

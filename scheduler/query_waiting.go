@@ -39,7 +39,7 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + n.describePause(t)
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
 		return "its turn in namespace " + n.Name + n.describePause(t)
-	case !t.placing.Joined() && s.rest.remains():
+	case !t.placing.Joined() && s.pending.remains():
 		return "its turn, after a change of many other tasks"
 	case !t.placing.Joined():
 		return ""

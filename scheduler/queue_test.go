@@ -72,10 +72,10 @@ func (g *traffic) setQueue() Command {
 // flow records the attempts of each queue and key. It computes everything from effects and
 // settings, independently of the limiters.
 type flow struct {
-	starts  map[string][]int64 // start times since the current rate was set, by queue and by queue/key
-	rates   map[string]placement.Rate
-	first   map[string]bool     // tasks that had an attempt
-	holders map[string]*heldKey // holders by unique key
+	starts map[string][]int64 // start times since the current rate was set, by queue and by queue/key
+	rates  map[string]placement.Rate
+	first  map[string]bool     // tasks that had an attempt
+	owners map[string]*heldKey // owners by unique key
 }
 
 type heldKey struct {
@@ -147,7 +147,7 @@ func (s *State) held(b placement.Limits, next int64, name, key string) (held boo
 	return false, 0
 }
 
-// canStart reports whether a task can start as soon as a worker has room.
+// canStart reports whether a task can start as soon as a worker has capacity.
 func (s *State) canStart(t *TaskRecord) bool {
 	if t.placing.HasClaim() {
 		return true
@@ -169,8 +169,8 @@ func (s *State) canStart(t *TaskRecord) bool {
 	return !held
 }
 
-// note records the effects of a command, which the state has already applied.
-func (f *flow) note(s *State, effects []Effect) error {
+// record follows the effects of a command, which the state has already applied.
+func (f *flow) record(s *State, effects []Effect) error {
 	for name, rate := range f.rates { // forget the starts if the rate has changed
 		queue, key, _ := strings.Cut(name, "/")
 		is := s.queueState(queue).Limits.Rate
@@ -184,11 +184,11 @@ func (f *flow) note(s *State, effects []Effect) error {
 	}
 	for _, e := range effects {
 		if e.Kind == TaskEnded || e.Kind == Assigned { // the same command can have created the task
-			f.notePassedKey(s, e.Task)
+			f.recordPassedKey(s, e.Task)
 		}
 		if e.Kind == TaskEnded {
 			delete(f.first, e.Task.ID) // a retry of the task can hold the key again
-			f.notePeriod(s, e.Task)
+			f.recordPeriod(s, e.Task)
 		}
 		if e.Kind != Assigned {
 			continue
@@ -211,25 +211,25 @@ func (f *flow) note(s *State, effects []Effect) error {
 	return nil
 }
 
-// notePassedKey makes a task the holder of its unique key if its parent was.
-func (f *flow) notePassedKey(s *State, t *TaskRecord) {
+// recordPassedKey makes a task the owner of its unique key if its parent was.
+func (f *flow) recordPassedKey(s *State, t *TaskRecord) {
 	u := t.Options.unique()
 	if u == nil || s.Level < passedKeys {
 		return
 	}
-	if h := f.holders[u.Key]; h != nil && h.task.ID == t.Parent && h.task.State == Succeeded {
-		f.holders[u.Key] = &heldKey{t, max(h.until, t.Submitted+u.Period)}
+	if h := f.owners[u.Key]; h != nil && h.task.ID == t.Parent && h.task.State == Succeeded {
+		f.owners[u.Key] = &heldKey{t, max(h.until, t.Submitted+u.Period)}
 	}
 }
 
-// notePeriod makes a task that has ended the holder of its unique key, if its period lasts and the key is not known yet.
-func (f *flow) notePeriod(s *State, t *TaskRecord) {
+// recordPeriod makes a task that has ended the owner of its unique key, if its period lasts and the key is not known yet.
+func (f *flow) recordPeriod(s *State, t *TaskRecord) {
 	u := t.Options.unique()
 	if u == nil || t.Submitted+u.Period <= s.Clock {
 		return
 	}
-	if h := f.holders[u.Key]; h == nil || h.until <= s.Clock {
-		f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
+	if h := f.owners[u.Key]; h == nil || h.until <= s.Clock {
+		f.owners[u.Key] = &heldKey{t, t.Submitted + u.Period}
 	}
 }
 
@@ -348,14 +348,14 @@ func (f *flow) check(s *State) error {
 // checkUnique checks that the right task holds each unique key.
 func (f *flow) checkUnique(s *State) error {
 	for _, t := range s.tasks {
-		f.notePassedKey(s, t)
+		f.recordPassedKey(s, t)
 	}
-	for key, h := range f.holders {
+	for key, h := range f.owners {
 		u := h.task.Options.Unique
 		begun := u.While == WhileQueued && f.first[h.task.ID]
 		released := u.While == WhilePeriod || s.tasks[h.task.ID] == nil || begun
 		if released && h.until <= s.Clock {
-			delete(f.holders, key)
+			delete(f.owners, key)
 		}
 	}
 	for _, t := range s.tasks {
@@ -363,9 +363,9 @@ func (f *flow) checkUnique(s *State) error {
 		if u == nil || u.While == WhileQueued && f.first[t.ID] || u.While == WhilePeriod && t.Submitted+u.Period <= s.Clock {
 			continue
 		}
-		switch h := f.holders[u.Key]; {
+		switch h := f.owners[u.Key]; {
 		case h == nil:
-			f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
+			f.owners[u.Key] = &heldKey{t, t.Submitted + u.Period}
 		case h.task.ID == t.ID:
 			h.task = t // a retry has a new record
 		default:
@@ -375,7 +375,7 @@ func (f *flow) checkUnique(s *State) error {
 	stored := 0
 	for i := range 4 {
 		key, want := fmt.Sprint("u/", i), ""
-		if h := f.holders[key]; h != nil {
+		if h := f.owners[key]; h != nil {
 			want = h.task.ID
 		}
 		if is := s.UniqueHolder(key); is != want {

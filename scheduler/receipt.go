@@ -6,8 +6,8 @@ import (
 	"farm/internal/wire"
 )
 
-// A request that creates a task or job is repeatable through its ID. One that cancels, retries or removes something leaves
-// no such trace, so its client stores a receipt: a short note under a key of its choice, which no later request can change.
+// A client call that creates a task or job is repeatable through its ID. One that cancels, retries or removes something leaves
+// no such trace, so its client stores a receipt: a short note under a key of its choice, which no later client call can change.
 // The receipts of different tokens are separate. They form a ring, in which each new one displaces the oldest:
 //
 //	rq/k/<token>/<key>   the note

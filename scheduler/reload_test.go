@@ -24,7 +24,7 @@ func TestTurnsAfterLoad(t *testing.T) {
 }
 
 // A worker whose suspect is revoked gets tasks again, also if its namespace keeps running.
-func TestRoomAfterSuspect(t *testing.T) {
+func TestCapacityAfterSuspect(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&RaiseLevel{Level: NewestLevel})
 	s.Step(&Submit{ID: "old", Namespace: "n", Kind: Run})

@@ -179,7 +179,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	var forJob int64
 	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
 	mayStay := aged || (l.isLarge() && !r.task(l.id).hasOnlyFurtherRecords())
-	if mayStay && r.kept.hasRoomForJobs(l.size) {
+	if mayStay && r.kept.canKeepForJob(l.size) {
 		forJob = r.keptForJob(l.id, at)
 	}
 	switch {
@@ -301,8 +301,8 @@ func (r *retentionStore) needed(task string, at moment) bool {
 // expireTask removes a finished task that no user has asked to remove.
 func (r *retentionStore) expireTask(id string, at moment) {
 	t := r.removeFinished(id)
-	r.expired.note(t, at)
-	r.noteExpiredMessage(t)
+	r.expired.record(t, at)
+	r.markExpiredMessage(t)
 	r.releaseFinished(t, at)
 }
 

@@ -30,9 +30,9 @@ type expiredFailures struct {
 	list []ExpiredFailures
 }
 
-// note counts a task that has just expired, if it has failed less than Retention ago and has a Keep.
-func (e *expiredFailures) note(t *TaskRecord, at moment) {
-	if at.level < notedExpiries || !t.parked() || t.timing().Keep == 0 || t.Finished+Retention <= at.now {
+// record counts a task that has just expired, if it has failed less than Retention ago and has a Keep.
+func (e *expiredFailures) record(t *TaskRecord, at moment) {
+	if at.level < recordedExpiries || !t.parked() || t.timing().Keep == 0 || t.Finished+Retention <= at.now {
 		return
 	}
 	x := ExpiredFailures{By: t.By, Queue: t.Options.queue(), Count: 1, Task: t.ID, ended: t.Finished}

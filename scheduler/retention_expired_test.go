@@ -7,10 +7,10 @@ import (
 
 func TestExpiredFailures(t *testing.T) {
 	s := newScene(t, 1)
-	s.do(&RaiseLevel{notedExpiries - 1})
+	s.do(&RaiseLevel{recordedExpiries - 1})
 	s.finishTask(Submit{ID: "earlier", Options: keepFor(second)}, Permanent)
 	s.wait(second)
-	s.do(&RaiseLevel{notedExpiries})
+	s.do(&RaiseLevel{recordedExpiries})
 	s.finishTask(Submit{ID: "a", Options: keepFor(second)}, Permanent)
 	s.finishTask(Submit{ID: "b", Options: keepFor(second)}, Permanent)
 	s.finishTask(Submit{ID: "good", Options: keepFor(second)}, Success)

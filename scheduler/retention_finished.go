@@ -123,11 +123,11 @@ func (f *finishedList) settle() {
 	}
 }
 
-// beginOutcomes notes that the next entry is the first one of the level RetentionByOutcome.
+// beginOutcomes records that the next entry is the first one of the level RetentionByOutcome.
 func (f *finishedList) beginOutcomes() { f.outcomesFrom, f.outcomesDirty = f.next, true }
 
-// noteCut notes in cutTasks or cutResults that an entry which has ended at a time was displaced.
-func (f *finishedList) noteCut(cut *int64, at int64) { *cut, f.outcomesDirty = max(*cut, at), true }
+// recordCut records in cutTasks or cutResults that an entry which has ended at a time was displaced.
+func (f *finishedList) recordCut(cut *int64, at int64) { *cut, f.outcomesDirty = max(*cut, at), true }
 
 // total returns the amount of all entries, including those of the kind listedNothing.
 func (f *finishedList) total() amount { return amount{f.next - f.first, f.bytes} }

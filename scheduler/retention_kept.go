@@ -108,9 +108,9 @@ func (a *keptTasks) remove(k *kept) {
 // full reports whether a limit is exceeded.
 func (a *keptTasks) full() bool { return len(a.byID) > MaxKept || a.bytes > MaxKeptBytes }
 
-// hasRoomForJobs reports whether a further task of this size can be kept because of its job. Such tasks
-// leave a tenth of each limit to those with their own retention period. Wanted tasks take none of the room.
-func (a *keptTasks) hasRoomForJobs(size uint64) bool {
+// canKeepForJob reports whether a further task of this size can be kept because of its job. Such tasks
+// leave a tenth of each limit to those with their own retention period. Wanted tasks take none of the space.
+func (a *keptTasks) canKeepForJob(size uint64) bool {
 	count, bytes := uint64(len(a.byID))-a.wanted.count, a.bytes-a.wanted.bytes
 	return count < MaxKept/10*9 && bytes+size <= MaxKeptBytes/10*9
 }

@@ -114,7 +114,7 @@ func (p *promises) countRecent(e *ended) {
 	p.recent = p.recent[1:]
 }
 
-// taskEnds notes the end of a task.
+// taskEnds records the end of a task.
 func (p *promises) taskEnds(w *work, now int64) {
 	e := &ended{id: w.id, at: now, until: now + week}
 	switch {
@@ -146,7 +146,7 @@ func (p *promises) taskEnds(w *work, now int64) {
 	}
 }
 
-// jobEnds notes the end of a job whose tasks have the option keep.
+// jobEnds records the end of a job whose tasks have the option keep.
 func (p *promises) jobEnds(id string, keep, now int64) {
 	class := "jobs"
 	if keep > week {

@@ -68,7 +68,7 @@ func TestMonth(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newMonth(t, seed, 1800, 2)
 			m.run(30)
-			m.rest()
+			m.idle()
 			for _, event := range []string{"duplicate", "ID used again", "Keep refused", "disk full", "purged", "retried", "scheduled",
 				"short succeeded", "short results", "short failed thumbs", "short failed import"} {
 				if m.seen[event] == 0 {
@@ -465,8 +465,8 @@ func (m *month) restart() {
 	m.replicas[0] = m.open(0)
 }
 
-// rest lets the farm be idle until all tasks have expired. A task may remain for a minute longer than its retention period.
-func (m *month) rest() {
+// idle lets the farm be idle until all tasks have expired. A task may remain for a minute longer than its retention period.
+func (m *month) idle() {
 	for range 31 * 4 {
 		clock := m.wait(6*hour + second)
 		m.expire(max(clock, m.now-60*second))

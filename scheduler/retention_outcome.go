@@ -51,7 +51,7 @@ func (r *retentionStore) beginOutcomes() {
 		}
 		t := r.task(k.id)
 		if j := r.job(t.Job); j != nil && j.Created <= t.Submitted {
-			r.noteKeepOfJob(t)
+			r.extendKeepOfJob(t)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (r *retentionStore) roomToKeep(o *TaskOptions) Result {
 func (r *retentionStore) retainByOutcome(t *TaskRecord, l listed, at moment) {
 	switch keep := t.timing().Keep; {
 	case keep != 0:
-		r.noteKeepOfJob(t)
+		r.extendKeepOfJob(t)
 		r.shelves.add(shelved{l, l.at + keep, keepShelf})
 	case t.parked():
 		r.shelveFailure(l, t.Options.queue(), at)
@@ -135,8 +135,8 @@ func (r *retentionStore) keepOfJob(job string) int64 {
 	return int64(keep)
 }
 
-// noteKeepOfJob makes the job of a finished task stay as long as the task, because results are read through their job.
-func (r *retentionStore) noteKeepOfJob(t *TaskRecord) {
+// extendKeepOfJob makes the job of a finished task stay as long as the task, because results are read through their job.
+func (r *retentionStore) extendKeepOfJob(t *TaskRecord) {
 	if keep := t.timing().Keep; t.Job != "" && keep > Retention && keep > r.keepOfJob(t.Job) {
 		r.rec.Put(jobKeepPrefix+t.Job, wire.AppendUint([]byte{recordVersion}, uint64(keep)))
 	}
@@ -173,9 +173,9 @@ func (r *retentionStore) shelveOldest(aged bool, at moment) bool {
 	}
 	switch {
 	case !result:
-		f.noteCut(&f.cutTasks, l.at)
+		f.recordCut(&f.cutTasks, l.at)
 	case r.resultsCrowded() && r.shelves.byName[resultShelf] == nil: // it is the oldest of too many
-		f.noteCut(&f.cutResults, l.at)
+		f.recordCut(&f.cutResults, l.at)
 	default:
 		f.removeMin()
 		r.shelves.add(shelved{l, l.at + Retention, resultShelf})
@@ -213,7 +213,7 @@ func (r *retentionStore) expireShelved(most int, at moment) {
 			return
 		}
 		if e.until > at.now {
-			r.finished.noteCut(&r.finished.cutResults, e.at)
+			r.finished.recordCut(&r.finished.cutResults, e.at)
 		}
 		if !r.unshelve(*e, at) {
 			return

@@ -11,7 +11,7 @@ import (
 	"farm/internal/dev/seeds"
 )
 
-// smallScene returns a scene of the newest level in which each class has room for 4 tasks.
+// smallScene returns a scene of the newest level in which each class has space for 4 tasks.
 func smallScene(t *testing.T) *scene {
 	s := newScene(t, 8)
 	s.do(&RaiseLevel{NewestLevel})
@@ -66,7 +66,7 @@ func TestRetentionLimitsBytes(t *testing.T) {
 	s.wantTasks("k2 k1 s4 s3 s2 r4 r3 r2 b2 b1 a4 a3")
 }
 
-// A Keep that was accepted holds, although others have used the room meanwhile.
+// A Keep that was accepted holds, although others have used the space meanwhile.
 func TestAcceptedKeepHolds(t *testing.T) {
 	s := smallScene(t)
 	s.submit("slow", "", Timing{Keep: 100 * second})
@@ -188,7 +188,7 @@ func TestRetryEndsBackoff(t *testing.T) {
 		s.refused(&Retry{ID: "later"}, Duplicate, "") // a delay is no backoff
 		s.end("a", Failure)
 		s.reload()
-		s.refused(&Retry{ID: "a", Request: "1"}, Duplicate, "") // a repeated request does not end the next backoff
+		s.refused(&Retry{ID: "a", Request: "1"}, Duplicate, "") // a repeated client call does not end the next backoff
 		s.wantState("a", Queued)
 	}
 }

@@ -42,7 +42,7 @@ func TestWantedFailuresCountAsMemory(t *testing.T) {
 		if used := s.state.Memory().Used; (used > before) != isNew {
 			s.t.Errorf("the account has gone from %d to %d bytes", before, used)
 		}
-		if !s.state.retention.kept.hasRoomForJobs(MaxKeptBytes / 10 * 9) {
+		if !s.state.retention.kept.canKeepForJob(MaxKeptBytes / 10 * 9) {
 			s.t.Error("the wanted tasks take the room of long jobs")
 		}
 		if !isNew {

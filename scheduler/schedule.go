@@ -452,7 +452,7 @@ func (s *State) fireAt(x *Schedule, at int64) Result {
 	switch r := s.submitForTime(x, &t, at); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
-		x.noteSkip(s.Level)
+		x.recordSkip(s.Level)
 	case r.Code == Duplicate && s.Task(t.ID).By != x.By:
 		x.Problem = fmt.Sprintf("%s: a task of another token has this ID", t.ID)
 	case r.Code == OK, r.Code == Duplicate: // Duplicate: a removed schedule of this name submitted the task

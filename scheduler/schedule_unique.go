@@ -17,7 +17,7 @@ func (s *State) submitForTime(x *Schedule, t *Submit, at int64) Result {
 	if s.Level < uniqueSchedules || u == nil || u.While != WhilePeriod {
 		return s.submitScheduled(x, t)
 	}
-	old, _ := keys.holder(u.Key)
+	old, _ := keys.owner(u.Key)
 	isOver := old.while == WhilePeriod && old.scheduled.schedule == x.Name && old.scheduled.until <= at
 	if isOver {
 		keys.remove(u.Key, &old)
@@ -32,17 +32,17 @@ func (s *State) submitForTime(x *Schedule, t *Submit, at int64) Result {
 	return r
 }
 
-// setScheduled notes that the task of a schedule has just taken a key.
+// setScheduled records that the task of a schedule has just taken a key.
 func (k *uniqueKeys) setScheduled(key string, period scheduledPeriod) {
-	if h, held := k.holder(key); held {
+	if h, held := k.owner(key); held {
 		k.remove(key, &h)
 		h.scheduled = period
 		k.put(key, &h)
 	}
 }
 
-// noteSkip records the present Problem as a skip. The next run clears only the Problem.
-func (x *Schedule) noteSkip(level uint64) {
+// recordSkip records the present Problem as a skip. The next run clears only the Problem.
+func (x *Schedule) recordSkip(level uint64) {
 	if level >= uniqueSchedules {
 		x.Skipped++
 		x.LastSkip = x.Problem

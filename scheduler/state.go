@@ -106,8 +106,8 @@ type State struct {
 	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
 
 	// Work that can take several log entries, see portion.go.
-	entry portionUse
-	rest  rest
+	entry   portionUse
+	pending pendingChanges
 
 	// Jobs.
 	jobs       map[string]*Job // open ones
@@ -169,8 +169,8 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.placement.SetTime(s.Clock)
-	if err = s.rest.load(rec.Get(restKey)); err != nil {
-		return nil, fmt.Errorf("record %q: %w", restKey, err)
+	if err = s.pending.load(rec.Get(pendingKey)); err != nil {
+		return nil, fmt.Errorf("record %q: %w", pendingKey, err)
 	}
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
@@ -217,7 +217,7 @@ func Load(rec Records) (*State, error) {
 	each("s/", s.schedules.load)
 	each(deploymentPrefix, s.deployments.load)
 	each("o/", s.loadFinishedSpan)
-	for _, q := range []*noteQueue{&s.rest.ended, &s.rest.changed, &s.rest.cancelled} {
+	for _, q := range []*eventQueue{&s.pending.ended, &s.pending.changed, &s.pending.cancelled} {
 		each(q.prefix, q.load)
 	}
 	var live []*TaskRecord
@@ -272,7 +272,7 @@ func emptyState(rec Records) *State {
 	blobs := newBlobStore(rec)
 	s := &State{
 		rec:          rec,
-		rest:         newRest(rec),
+		pending:      newPendingChanges(rec),
 		uniqueKeys:   uniqueKeys{rec: rec},
 		blobs:        blobs,
 		namespaces:   newNamespaceStore(rec, blobs.chunks),
@@ -408,7 +408,7 @@ func (s *State) loadCandidates(live []*TaskRecord) {
 		isFirst := t.State == Queued && len(t.places) > 0 && t.behindIn() == nil
 		switch {
 		case isFirst && s.Level >= portions && s.needsClaim(t): // only a log entry may change it
-			s.rest.turns = append(s.rest.turns, t)
+			s.pending.turns = append(s.pending.turns, t)
 		case isFirst:
 			s.enqueueIfFirst(t)
 		case t.State == Queued && s.Head(t.Home()) == t:
@@ -483,7 +483,7 @@ func (s *State) Settle() {
 	}
 	s.placement.Settle()
 	s.retention.settle()
-	s.rest.settle()
+	s.pending.settle()
 	s.dirtyTasks, s.dirtyJobs = emptied(s.dirtyTasks), emptied(s.dirtyJobs)
 	s.rec.Put("m", s.encodeCounters())
 }

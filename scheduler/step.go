@@ -20,7 +20,7 @@ const (
 	Limit          // a limit of the state is reached
 	Invalid        // the command breaks a rule that the client must keep
 	Missing        // a chunk to which the command refers is missing; send it and repeat the command
-	Denied         // the token of the request is invalid or lacks a right
+	Denied         // the token of the client call is invalid or lacks a right
 )
 
 var codeNames = [...]string{"", "ok", "duplicate", "not found", "stale", "conflict", "limit", "invalid", "missing", "denied"}
@@ -80,9 +80,9 @@ type Effect struct {
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
 	s.entry = portionUse{order: s.Order}
-	s.rest.avoids = false
+	s.pending.avoids = false
 	s.offerTurns()
-	s.rest.lag += max(now-s.Clock, 0) // until startDelayed has caught up
+	s.pending.lag += max(now-s.Clock, 0) // until startDelayed has caught up
 	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
@@ -98,7 +98,7 @@ func (s *State) Advance(now int64) {
 		s.dismissWorkers()
 	}
 	s.health.review(s.workers.list, s.Clock)
-	s.health.reviewRests(s.Clock)
+	s.health.reviewCooldowns(s.Clock)
 	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
 	s.cancelMoreCalls()
@@ -142,8 +142,8 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.nextMemoryReview(); due != 0 {
 		next(due)
 	}
-	if len(s.health.rests) > 0 {
-		next(s.health.rests[0].until)
+	if len(s.health.cooldowns) > 0 {
+		next(s.health.cooldowns[0].until)
 	}
 	if s.workers.unseenEnd != 0 {
 		next(s.workers.unseenEnd)
@@ -155,7 +155,7 @@ func (s *State) NextDeadline() (at int64) {
 		next(spares[0].until)
 	}
 	s.steps.eachDeadline(next)
-	if len(s.folding) > 0 || len(s.removals) > 0 || s.rest.remains() {
+	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.remains() {
 		next(s.Clock)
 	}
 	return at

@@ -38,16 +38,16 @@ const (
 	clientPatience = 60 * second
 )
 
-// memberFlags describes one namespace of a step's group.
-type memberFlags = byte
+// partFlags describes the part of a step in one namespace of its group.
+type partFlags = byte
 
 const (
-	cellExpected  memberFlags = 1 << iota // the client has yet to submit the cell
-	cellSucceeded                         // only in a plain step
-	cellOvertaken                         // a message has succeeded before the cell
-	memberChanged                         // the step has changed it, and no undo has restored it
-	memberReset                           // it was set, restored or removed between two such changes
-	memberVoted                           // it wants the loop to end after this round
+	cellExpected  partFlags = 1 << iota // the client has yet to submit the cell
+	cellSucceeded                       // only in a plain step
+	cellOvertaken                       // a message has succeeded before the cell
+	partChanged                         // the step has changed it, and no undo has restored it
+	partReset                           // it was set, restored or removed between two such changes
+	partVoted                           // it wants the loop to end after this round
 )
 
 // stepRecord is a plain step or a loop.
@@ -58,11 +58,11 @@ type stepRecord struct {
 	task  *Submit  // the cell of a loop, or the code and options of a resumption; can be nil
 
 	stepProgress
-	members []memberFlags // by position
+	parts []partFlags // by position
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
-	expected    int            // members with cellExpected
+	expected    int            // parts with cellExpected
 	live, cells int            // live tasks, and the cells among them
 	admitted    int            // live tasks in the phase admitted
 	inWave      map[uint64]int // live tasks by their wave
@@ -84,7 +84,7 @@ type stepProgress struct {
 	began      int64  // log times, like wake
 	active     int64  // of the last event
 	wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
-	lastChange uint64 // counters.Order at its last change of a member
+	lastChange uint64 // counters.Order at its last change of a namespace of the group
 
 	alone  bool // the first cell has the ID of the step itself
 	sealed bool // the client submits no more cells for now
@@ -103,7 +103,7 @@ type stepProgress struct {
 	wave     uint64 // see steps_order.go
 	failed   uint64 // failed and cancelled tasks of a loop
 	stopping bool   // no further round begins
-	agreed   bool   // all members have voted to stop
+	agreed   bool   // all namespaces have voted to stop
 	refusal  string // the reason why the next cell cannot be created, or empty
 	refused  bool   // that reason does not pass by itself
 }
@@ -124,19 +124,19 @@ func (x *stepRecord) cellID(round uint64, position int) string {
 
 // expect sets or clears the flag cellExpected.
 func (x *stepRecord) expect(position int, expected bool) {
-	switch was := x.members[position]&cellExpected != 0; {
+	switch was := x.parts[position]&cellExpected != 0; {
 	case expected && !was:
-		x.members[position] |= cellExpected
+		x.parts[position] |= cellExpected
 		x.expected++
 	case was && !expected:
-		x.members[position] &^= cellExpected
+		x.parts[position] &^= cellExpected
 		x.expected--
 	}
 }
 
-// positionsWith returns the positions of the members that have a flag.
-func (x *stepRecord) positionsWith(flag memberFlags) (list []int) {
-	for i, flags := range x.members {
+// positionsWith returns the positions of the parts that have a flag.
+func (x *stepRecord) positionsWith(flag partFlags) (list []int) {
+	for i, flags := range x.parts {
 		if flags&flag != 0 {
 			list = append(list, i)
 		}
@@ -200,7 +200,7 @@ func (x *stepRecord) isOver(now int64) bool {
 	case x.live > 0 || x.ending || x.resumeFrom != 0:
 		return false
 	case x.undone: // each restore would load it again
-		return x.sealed || !x.hasChangedMember()
+		return x.sealed || !x.hasChangedPart()
 	case x.isLoop():
 		return x.hasSucceeded() || (x.isStopped() && x.active+Retention <= now)
 	}

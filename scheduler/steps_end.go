@@ -84,9 +84,9 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 	return Result{Code: OK}
 }
 
-// undoAllowed checks that an undo would restore a member, and lose no other work there.
+// undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
 func (s *State) undoAllowed(x *stepRecord, position int) Result {
-	n, flags := s.namespaces.get(x.group[position]), x.members[position]
+	n, flags := s.namespaces.get(x.group[position]), x.parts[position]
 	if n == nil {
 		return Result{Code: OK}
 	}
@@ -98,14 +98,14 @@ func (s *State) undoAllowed(x *stepRecord, position int) Result {
 			return refuse(Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
 		}
 	}
-	if flags&memberChanged == 0 || !n.Exists() {
+	if flags&partChanged == 0 || !n.Exists() {
 		return Result{Code: OK}
 	}
 	return s.namespaces.canUndo(n, x.serial)
 }
 
-func (x *stepRecord) hasChangedMember() bool {
-	return slices.ContainsFunc(x.members, func(flags memberFlags) bool { return flags&memberChanged != 0 })
+func (x *stepRecord) hasChangedPart() bool {
+	return slices.ContainsFunc(x.parts, func(flags partFlags) bool { return flags&partChanged != 0 })
 }
 
 // isEnding reports whether a later portion will remove a live task.

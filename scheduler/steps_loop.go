@@ -23,7 +23,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 	isComplete := x.live == 0 && !x.lacksCells() && !x.needsRepair()
 	if x.round > x.done && isComplete {
 		x.done = x.round
-		x.agreed = len(x.positionsWith(memberVoted)) == len(x.group)
+		x.agreed = len(x.positionsWith(partVoted)) == len(x.group)
 	}
 	if x.round == x.done {
 		if x.hasSucceeded() || x.stopping {
@@ -44,8 +44,8 @@ func (s *State) advanceLoop(x *stepRecord) {
 func (x *stepRecord) beginRound() {
 	x.round++
 	x.created, x.wave, x.resumed = 0, 0, 0
-	for i := range x.members {
-		x.members[i] &^= memberVoted
+	for i := range x.parts {
+		x.parts[i] &^= partVoted
 	}
 }
 
@@ -113,7 +113,7 @@ func (s *State) countVote(t *TaskRecord, c *Complete) {
 	if !c.VotesToStop || x == nil || !x.isLoop() {
 		return
 	}
-	if position, isMember := x.positions[t.Namespace]; isMember {
-		x.members[position] |= memberVoted
+	if position, inGroup := x.positions[t.Namespace]; inGroup {
+		x.parts[position] |= partVoted
 	}
 }

@@ -133,7 +133,7 @@ func (s *State) hasLeftNothing(x *stepRecord) bool {
 
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
-	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
+	x := &stepRecord{id: c.ID, group: c.Group, parts: make([]partFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
 	if r := firstRefusal(s.claimIDs(c, x), s.spaceForStep(x)); r.Code != OK {
 		return r
@@ -220,7 +220,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		}
 	}
 	for i := range c.Group {
-		if i < len(x.members) && x.members[i]&cellSucceeded != 0 {
+		if i < len(x.parts) && x.parts[i]&cellSucceeded != 0 {
 			continue
 		}
 		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
@@ -232,16 +232,16 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 	}
 	s.steps.reopen(x, s.Clock)
 	if more >= 0 && !slices.Equal(c.Group, x.group) {
-		x.group, x.members = c.Group, append(x.members, make([]memberFlags, more)...)
+		x.group, x.parts = c.Group, append(x.parts, make([]partFlags, more)...)
 		s.steps.define(x)
 	}
 	x.sealed = false
 	for i := range c.Group {
 		t := s.Task(x.cellID(0, i))
 		if t == nil && !c.Resume { // a cell that has expired or was removed runs again
-			x.members[i] &^= cellSucceeded
+			x.parts[i] &^= cellSucceeded
 		}
-		if x.members[i]&cellSucceeded == 0 {
+		if x.parts[i]&cellSucceeded == 0 {
 			x.expect(i, t == nil || (c.Resume && (t.State == Failed || t.State == Cancelled)))
 		}
 	}
@@ -254,18 +254,18 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 
 // isVacant reports whether nothing of a plain step refers to a position.
 func (s *State) isVacant(x *stepRecord, position int) bool {
-	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+	return x.live == 0 && x.parts[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
 }
 
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
 func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	task := c.Task.asStepTask()
 	isSame := bytes.Equal(x.task.Body, task.Body) && s.sameKindAndFiles(task, x.task.Options)
-	isAtRest := x.needsRepair() || x.round == x.done
+	isStill := x.needsRepair() || x.round == x.done
 	switch {
 	case !slices.Equal(c.Group, x.group):
 		return refuse(Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", x.id)
-	case !isSame && (!c.Resume || !isAtRest):
+	case !isSame && (!c.Resume || !isStill):
 		return refuse(Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", x.id)
 	case c.Rounds < x.round:
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
@@ -277,7 +277,7 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	}
 	s.steps.reopen(x, s.Clock)
 	x.rounds, x.stopping = c.Rounds, false
-	if isAtRest {
+	if isStill {
 		x.refusal, x.refused = "", false
 		s.setStepTask(x, task)
 		x.beginResume(s.Order)

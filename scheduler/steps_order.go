@@ -19,7 +19,7 @@ import (
 // A wave enters the lines by the position of the senders, and then in the order of sending. After a
 // failure, the loop admits nothing, and withholds the later messages of that receiver again.
 //
-// A task outside the group sends with the position of the last member on its way. If c0 asks two
+// A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
 // such tasks, either can answer first. So their answers get the order of the questions.
 
 // maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
@@ -63,8 +63,8 @@ func (s *State) withholds(t *TaskRecord) bool {
 	}
 	mustWait := !t.isCell()
 	if mustWait && !x.isLoop() {
-		position, isMember := x.positions[t.Namespace]
-		mustWait = isMember && (x.held[position] != nil || !s.cellAdmits(x, position))
+		position, inGroup := x.positions[t.Namespace]
+		mustWait = inGroup && (x.held[position] != nil || !s.cellAdmits(x, position))
 	}
 	if mustWait {
 		s.withhold(x, t)
@@ -108,11 +108,11 @@ func (s *State) admit(t *TaskRecord) {
 	s.enqueue(t)
 }
 
-// cellAdmits reports whether a message of a plain step can enter the line of a member.
+// cellAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
 func (s *State) cellAdmits(x *stepRecord, position int) bool {
 	cell := s.tasks[x.cellID(0, position)]
 	if s.steps.of(cell) != x {
-		return x.sealed || x.members[position]&cellExpected == 0
+		return x.sealed || x.parts[position]&cellExpected == 0
 	}
 	n := s.namespaces.get(cell.Home()) // nil for a transaction, which can leave its lines
 	return cell.Blocked() || (n != nil && n.has(cell))

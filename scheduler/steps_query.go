@@ -81,10 +81,10 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		return nil
 	}
 	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
-	for i, flags := range x.members {
+	for i, flags := range x.parts {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
-		if flags&memberChanged != 0 && s.namespaces.getOrEmpty(x.group[i]).Exists() {
+		if flags&partChanged != 0 && s.namespaces.getOrEmpty(x.group[i]).Exists() {
 			v.Changed = append(v.Changed, i)
 		}
 		if s.namespaces.wasReset(x, i) {
@@ -110,10 +110,10 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 }
 
 // StepsIn reports whether a namespace has a live cell of a plain step, and returns the loops
-// with this member that are in the middle of a round.
+// with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
 	for _, x := range s.steps.loops {
-		if _, isMember := x.positions[namespace]; isMember && x.round > x.done && !x.undone {
+		if _, inGroup := x.positions[namespace]; inGroup && x.round > x.done && !x.undone {
 			loops = append(loops, x.id)
 		}
 	}
@@ -127,8 +127,8 @@ func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []stri
 	if x == nil {
 		return 0, -1, nil
 	}
-	position, isMember := x.positions[t.Namespace]
-	if !isMember {
+	position, inGroup := x.positions[t.Namespace]
+	if !inGroup {
 		position = -1
 	}
 	return max(x.round, 1), position, x.group

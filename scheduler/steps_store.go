@@ -310,7 +310,7 @@ func (x *stepRecord) record() []byte {
 	for _, flag := range x.flags() {
 		b = wire.AppendBool(b, *flag)
 	}
-	return wire.AppendBytes(b, x.members)
+	return wire.AppendBytes(b, x.parts)
 }
 
 // decode reads the result of record, and the record of that step's group.
@@ -328,7 +328,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 	for _, flag := range x.flags() {
 		*flag = r.Bool()
 	}
-	x.members = bytes.Clone(r.Bytes())
+	x.parts = bytes.Clone(r.Bytes())
 
 	definition := wire.NewReader(l.rec.Get(stepGroupPrefix + x.id))
 	version := definition.Byte()
@@ -337,7 +337,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 		return nil, err
 	}
 	x.task = x.task.asStepTask()
-	if version != recordVersion || len(x.group) != len(x.members) {
+	if version != recordVersion || len(x.group) != len(x.parts) {
 		return nil, wire.ErrCorrupt
 	}
 	return x, cmp.Or(r.Done(), definition.Done())

@@ -14,7 +14,7 @@ type stepLink struct {
 	id     string
 	serial uint64
 	wave   uint64 // 0 for a cell, and one more than its sender's for a message
-	sender uint64 // position of the last member on its way; the own position of a cell
+	sender uint64 // position of the group's last namespace on its way; the own position of a cell
 	sent   uint64 // counters.Order when it joined the step; unlike the task's Order, it never changes
 	rank   uint64 // its first Order in a line, which follows the order of its wave; 0 for a cell
 	parent uint64 // the rank of the task that has sent it
@@ -105,16 +105,16 @@ func (s *State) cellAllowed(c *Submit) Result {
 	if x == nil {
 		return refuse(NotFound, "there is no step %.200s", c.Step)
 	}
-	position, isMember := x.positions[c.Namespace]
+	position, inGroup := x.positions[c.Namespace]
 	if x.positions == nil { // the step is closed
 		position = slices.Index(x.group, c.Namespace)
-		isMember = position >= 0
+		inGroup = position >= 0
 	}
 	isOrdinary := c.Kind == Run && c.Options.fingerprint() == nil
 	switch {
 	case x.undone:
 		return refuse(Conflict, "step %s was undone", x.id)
-	case x.isLoop() || !isMember || !isOrdinary || c.ID != x.cellID(0, position):
+	case x.isLoop() || !inGroup || !isOrdinary || c.ID != x.cellID(0, position):
 		return refuse(Invalid, "task %.200s is not a cell of step %s", c.ID, x.id)
 	}
 	return Result{Code: OK}
@@ -144,7 +144,7 @@ func (x *stepRecord) newLink(wave, sender, sent uint64) *stepLink {
 // linkFrom returns the link for a message of one of the step's tasks.
 func (x *stepRecord) linkFrom(parent *TaskRecord, sent uint64) *stepLink {
 	sender := parent.link().sender
-	if position, isMember := x.positions[parent.Namespace]; isMember {
+	if position, inGroup := x.positions[parent.Namespace]; inGroup {
 		sender = uint64(position)
 	}
 	k := x.newLink(parent.link().wave+1, sender, sent)
@@ -170,9 +170,9 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 // changeDemand lets a function change the needs and resources of a task that waits for others.
 func (s *State) changeDemand(t *TaskRecord, change func()) {
 	s.countAwaiting(t, -1)
-	s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
+	s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequirement
 	change()
-	s.updateRequest(t)
+	s.updateRequirement(t)
 	s.updateBars(t)
 	s.countAwaiting(t, 1)
 }
@@ -260,19 +260,19 @@ func (s *State) leaveStep(t *TaskRecord) {
 	s.steps.count(t, -1)
 	k.phase = arriving
 	s.stepEvent(t)
-	position, isMember := x.positions[t.Namespace]
+	position, inGroup := x.positions[t.Namespace]
 	switch {
 	case t.stallsLoop():
 		x.failed++
 		x.stalled = append(x.stalled, t.Namespace)
 	case t.isSpentMessage():
 		t.Options.Keep = MinKeep
-	case x.isLoop() || !isMember || t.State != Succeeded:
+	case x.isLoop() || !inGroup || t.State != Succeeded:
 	case t.isCell():
-		x.members[position] |= cellSucceeded
-	case x.members[position]&cellSucceeded == 0:
+		x.parts[position] |= cellSucceeded
+	case x.parts[position]&cellSucceeded == 0:
 		if cell := s.tasks[x.cellID(0, position)]; cell == nil || cell.Order > t.Order { // an older cell has waited for it
-			x.members[position] |= cellOvertaken
+			x.parts[position] |= cellOvertaken
 		}
 	}
 }

@@ -162,18 +162,18 @@ func (d *namespaceStore) onlyImports(n *NamespaceRecord, c *Delta) bool {
 // extendTrail records that a step changes a namespace. It reports whether the step is the newest on
 // the trail, which it cannot become again after other work.
 func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
-	position, isMember := x.positions[n.Name]
-	if !isMember {
+	position, inGroup := x.positions[n.Name]
+	if !inGroup {
 		return false
 	}
 	x.lastChange = s.Order
-	if x.members[position]&memberChanged != 0 {
+	if x.parts[position]&partChanged != 0 {
 		if !n.hasTrail {
-			x.members[position] |= memberReset
+			x.parts[position] |= partReset
 		}
 		return l.newest().serial == x.serial
 	}
-	x.members[position] |= memberChanged
+	x.parts[position] |= partChanged
 	if !n.hasTrail {
 		l.since = s.Order
 	}
@@ -310,14 +310,14 @@ func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
 	x := s.steps.find(id)
 	s.steps.reopen(x, s.Clock)
 	x.sealed = false
-	x.members[x.positions[n.Name]] &^= memberChanged
+	x.parts[x.positions[n.Name]] &^= partChanged
 }
 
-// wasReset reports whether a member was set, restored or removed after the step had changed it.
+// wasReset reports whether a namespace of the group was set, restored or removed after the step had changed it.
 func (d *namespaceStore) wasReset(x *stepRecord, position int) bool {
-	flags, n := x.members[position], d.getOrEmpty(x.group[position])
-	if flags&memberChanged == 0 {
+	flags, n := x.parts[position], d.getOrEmpty(x.group[position])
+	if flags&partChanged == 0 {
 		return false
 	}
-	return flags&memberReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
+	return flags&partReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
 }

@@ -114,9 +114,9 @@ func (e *taskEncoder) record(t *TaskRecord) []byte {
 	case cap(e.buffer)-len(e.buffer) < need:
 		e.buffer = make([]byte, 0, taskBufferBytes)
 	}
-	at, room := len(e.buffer), cap(e.buffer)
+	at, capacity := len(e.buffer), cap(e.buffer)
 	b := t.append(e.buffer)
-	if cap(b) != room { // the record did not fit, and append allocated a new array
+	if cap(b) != capacity { // the record did not fit, and append allocated a new array
 		return bytes.Clone(b[at:])
 	}
 	e.buffer = b

@@ -21,16 +21,16 @@ func (t *TaskRecord) callerIs(trait callerTraits) bool {
 	return t.Options != nil && t.Options.caller&trait != 0
 }
 
-// SetDetached notes in the call of a method that its client does not wait. It does nothing for other submissions, or
-// if older nodes could not read the note.
+// SetDetached records in the call of a method that its client does not wait. It does nothing for other submissions, or
+// if older nodes could not read the mark.
 func (s *State) SetDetached(c *Submit) {
 	if s.Level >= finalAnswers && c.callsMethod() {
 		c.Options.caller |= callerDetached
 	}
 }
 
-// noteCaller marks a new call if its token has the role call.
-func (s *State) noteCaller(t *TaskRecord) {
+// markCaller marks a new call if its token has the role call.
+func (s *State) markCaller(t *TaskRecord) {
 	if !t.callsMethod() {
 		return
 	}
@@ -85,9 +85,9 @@ func (t *TaskRecord) Heard() (heard, final bool) {
 	return final || hearing != source.Unheard, final
 }
 
-// noteLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries
+// markLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries
 // overwrite NotBefore, so that cannot tell it later.
-func (s *State) noteLateStart(t *TaskRecord) {
+func (s *State) markLateStart(t *TaskRecord) {
 	if t.NotBefore > s.Clock && t.isClientCall() {
 		t.Options.startsLate = true
 	}

@@ -18,7 +18,7 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 		s.assignMore(n)
 	case n.tasks[0].IsTransaction():
 		s.enqueueIfFirst(n.tasks[0])
-		s.noteSeries(n)
+		s.scheduleSeries(n)
 	case s.delayNamespace(n):
 	case n.tasks[0].Kind != Run:
 		s.workerless = append(s.workerless, n)
@@ -54,7 +54,7 @@ func (s *State) limitsOf(t *TaskRecord) placement.Demand {
 	j := s.jobs[t.Job]
 	d := placement.Demand{JobLimit: j.limitOf(t), Share: j.shareOf(t, s.Level)}
 	if o := t.Options; o != nil {
-		d.Queue, d.Key, d.Request = o.Queue, o.Key, t.request()
+		d.Queue, d.Key, d.Requirement = o.Queue, o.Key, t.requirement()
 	}
 	return d
 }
@@ -73,7 +73,7 @@ func (s *State) assignReady() {
 	}
 }
 
-// assignCandidates assigns candidates to workers, the best ones first, until no worker has room for
+// assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity for
 // the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
 func (s *State) assignCandidates() (barred bool) {
 	for s.full == "" {
@@ -91,7 +91,7 @@ func (s *State) assignCandidates() (barred bool) {
 			s.skip(t)
 		case s.putsOffAvoiding(t):
 			s.skip(t)
-			s.rest.avoids = true
+			s.pending.avoids = true
 		case s.health.hold(t, w):
 			s.spend(avoiding, t)
 			s.touch(t)
@@ -127,17 +127,17 @@ func (s *State) followUp() bool {
 		}
 	case len(s.stopping) > 0:
 		s.sweep(takeFirst(&s.stopping))
-	case len(s.rest.changed.list) > 0 && s.mayDo(waking):
-		s.wake(s.rest.changed.pop().name)
+	case len(s.pending.changed.list) > 0 && s.mayDo(waking):
+		s.wake(s.pending.changed.pop().name)
 	case len(s.blocked.changed) > 0:
 		s.wake(takeFirst(&s.blocked.changed))
 	case len(s.blocked.handOvers) > 0:
 		s.wakeNext(takeFirst(&s.blocked.handOvers))
-	case len(s.rest.ended.list) > 0 && s.mayDo(informing):
-		s.updateDependents(s.rest.ended.pop())
+	case len(s.pending.ended.list) > 0 && s.mayDo(informing):
+		s.updateDependents(s.pending.ended.pop())
 	case len(s.dependencies.ended) > 0:
 		t := takeFirst(&s.dependencies.ended)
-		s.updateDependents(note{name: t.ID, upTo: s.Order, state: endState(t)})
+		s.updateDependents(pendingEvent{name: t.ID, upTo: s.Order, state: endState(t)})
 	case len(s.steps.pending) > 0:
 		s.advanceStep(takeFirst(&s.steps.pending))
 	case len(s.workerless) > 0:

@@ -152,9 +152,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.applyWrites(t, c.Access)
 		}
 		s.countVote(t, c)
-		s.noteDuplicates(t, c.Submits, children)
-		s.notePassedKey(t, children)
-		s.noteEndedSubtasks(t, c.Submits, children)
+		s.recordDuplicates(t, c.Submits, children)
+		s.recordPassedKey(t, children)
+		s.explainEndedSubtasks(t, c.Submits, children)
 		replaced := s.recordTies(t, c)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.subtaskToken())
@@ -163,7 +163,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
 			t.Options.Fingerprint = nil
 		}
-		t.noteNamedFiles(c.Named)
+		t.recordNamedFiles(c.Named)
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
 		s.countDiscarded(t, c.Discarded)
@@ -179,7 +179,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.finish(t, Cancelled, c.Outcome)
 	case Snoozed:
 		t.inputsDone = 0 // only the last attempt counts
-		s.noteSnoozedEffects(t, c.Cause)
+		s.explainSnooze(t, c.Cause)
 		s.snooze(t, c.Wait)
 	case Unfit, Disturbed:
 		t.inputsDone = 0
@@ -278,7 +278,7 @@ func (s *State) returnAttempts(c *Return) Result {
 			isCutShort := s.countReturn(w, t)
 			s.requeueWithSuccessors(t)
 			if isCutShort {
-				s.noteNeeded(w, t)
+				s.recordNeededTime(w, t)
 			}
 		}
 	}

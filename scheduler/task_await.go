@@ -7,11 +7,11 @@ import (
 
 // A submission says whether its client waits. Two commands correct that later.
 
-// Detach notes that the client of a deployed method has stopped waiting, so that an operator sees a later error. It changes
+// Detach records that the client of a deployed method has stopped waiting, so that an operator sees a later error. It changes
 // no other task, and no finished call. It needs the level finalAnswers.
 type Detach struct{ ID string }
 
-// Hear notes that a client has waited for an unheard task after all, and has got its failure. It needs
+// Hear records that a client has waited for an unheard task after all, and has got its failure. It needs
 // the level recordedSources.
 type Hear struct {
 	ID    string

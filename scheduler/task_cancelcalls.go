@@ -6,20 +6,20 @@ import (
 )
 
 // The removal of a deployment cancels all its calls, and a method that removes its namespace cancels the messages that the
-// namespace has sent to itself. A Drop can cancel those and all timers. A note describes each of them.
-// It stays in rest.cancelled until the last of its calls has ended.
+// namespace has sent to itself. A Drop can cancel those and all timers. A pending event describes each of them.
+// It stays in pending.cancelled until the last of its calls has ended.
 
-// fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no note.
+// fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no pending event.
 const fewCalls = 8
 
-// The states in the note of a Drop.
+// The states in the pending event of a Drop.
 const (
 	withTimers = 1 // it cancels all timers
 	onlyTied   = 8 // it cancels the named timers and the replies
 )
 
 // cancels reports whether a task belongs to a cancellation.
-func (n *note) cancels(t *TaskRecord) bool {
+func (n *pendingEvent) cancels(t *TaskRecord) bool {
 	if n.state == withTimers {
 		return t.Order <= n.upTo && t.Namespace == n.name && t.endsWithTimers()
 	}
@@ -32,7 +32,7 @@ func (n *note) cancels(t *TaskRecord) bool {
 	return n.remover == "" || t.Options.ownMessage
 }
 
-func (n *note) cause() string {
+func (n *pendingEvent) cause() string {
 	if n.remover == "" {
 		return "its deployment was removed"
 	}
@@ -40,7 +40,7 @@ func (n *note) cause() string {
 }
 
 // cancelCalls begins a cancellation, and returns the calls that later entries will end.
-func (s *State) cancelCalls(n note, calls []*TaskRecord) (left []*TaskRecord) {
+func (s *State) cancelCalls(n pendingEvent, calls []*TaskRecord) (left []*TaskRecord) {
 	n.upTo = s.Order
 	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(cancelling)) {
 		s.cancelCall(takeFirst(&calls), &n)
@@ -48,7 +48,7 @@ func (s *State) cancelCalls(n note, calls []*TaskRecord) (left []*TaskRecord) {
 	if len(calls) == 0 {
 		return nil
 	}
-	s.rest.cancelled.push(n)
+	s.pending.cancelled.push(n)
 	for _, t := range s.runningWhere(n.cancels) {
 		s.cancelCall(t, &n)
 	}
@@ -56,7 +56,7 @@ func (s *State) cancelCalls(n note, calls []*TaskRecord) (left []*TaskRecord) {
 }
 
 // cancelCall cancels a live call at once, also if it runs.
-func (s *State) cancelCall(t *TaskRecord, n *note) {
+func (s *State) cancelCall(t *TaskRecord, n *pendingEvent) {
 	s.spend(cancelling, t)
 	if t.State == Running {
 		s.revokeWithSuccessors(t)
@@ -67,8 +67,8 @@ func (s *State) cancelCall(t *TaskRecord, n *note) {
 
 // cancelMoreCalls continues the cancellations.
 func (s *State) cancelMoreCalls() {
-	for behind := uint64(0); len(s.rest.cancelled.list) > 0 && s.mayDo(cancelling); {
-		n := &s.rest.cancelled.list[0]
+	for behind := uint64(0); len(s.pending.cancelled.list) > 0 && s.mayDo(cancelling); {
+		n := &s.pending.cancelled.list[0]
 		var next *TaskRecord
 		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *TaskRecord) bool {
 			if n.cancels(t) {
@@ -77,7 +77,7 @@ func (s *State) cancelMoreCalls() {
 			return next == nil
 		})
 		if next == nil {
-			s.rest.cancelled.pop()
+			s.pending.cancelled.pop()
 			return // each search can visit all tasks
 		}
 		s.cancelCall(next, n)
@@ -85,9 +85,9 @@ func (s *State) cancelMoreCalls() {
 }
 
 // cancellationOf returns the unfinished cancellation that will end a task, or nil.
-func (s *State) cancellationOf(t *TaskRecord) *note {
-	for i := range s.rest.cancelled.list {
-		if n := &s.rest.cancelled.list[i]; n.cancels(t) {
+func (s *State) cancellationOf(t *TaskRecord) *pendingEvent {
+	for i := range s.pending.cancelled.list {
+		if n := &s.pending.cancelled.list[i]; n.cancels(t) {
 			return n
 		}
 	}
@@ -107,7 +107,7 @@ func (s *State) StillCancels(c Command) bool {
 		j := s.jobs[c.ID]
 		return j != nil && (j.Stop.sweepFrom != 0 || j.dropsResults(s.Level))
 	case *RemoveDeployment:
-		return s.rest.cancelled.has(c.Pattern)
+		return s.pending.cancelled.has(c.Pattern)
 	}
 	return false
 }

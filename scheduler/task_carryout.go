@@ -44,14 +44,14 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	}
 	s.followChange(n, t, c)
 	s.namespaces.apply(n, t.ID, c, s.Clock)
-	s.blocked.noteChange(n.Name)
+	s.blocked.markChanged(n.Name)
 }
 
 // clearNamespace removes the items and the history of a namespace. The namespace itself is
 // removed when its last task ends.
 func (s *State) clearNamespace(n *NamespaceRecord) {
 	if n.Exists() {
-		s.blocked.noteChange(n.Name)
+		s.blocked.markChanged(n.Name)
 	}
 	removed := Effect{Kind: NamespaceRemoved, Namespace: n.Name}
 	if s.Level >= RemovingCommits { // nodes compare a hash of their effects, and earlier releases name no holder

@@ -127,12 +127,12 @@ func TestPassedKeys(t *testing.T) {
 				if got := fmt.Sprint(parent.State, parent.DuplicateSubtasks()); got != "succeeded map[a/2:a/1]" {
 					t.Fatalf("the parent has %s", got)
 				}
-				if isNoted := len(parent.Causes) > 0; isNoted != (own.While == WhilePeriod) {
+				if isRecorded := len(parent.Causes) > 0; isRecorded != (own.While == WhilePeriod) {
 					t.Fatalf("the parent has the causes %q", parent.Causes)
 				}
 				s.state = mustLoad(s.state.settled())
-				if holder := s.state.UniqueHolder("k"); holder != "a/1" {
-					t.Fatalf("the key is with %q", holder)
+				if owner := s.state.UniqueHolder("k"); owner != "a/1" {
+					t.Fatalf("the key is with %q", owner)
 				}
 				s.end("a/1", Permanent)
 				if r := s.state.Step(&Retry{ID: "a/1"}); r.Code != OK {
@@ -157,27 +157,27 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		level       uint64
 		own         *UniqueKey
-		holder      string
+		owner       string
 		body        string
 		delay       int64
 		state       TaskState
 		runs        bool
 		causeOfDrop string
 	}{
-		"same handler":             {level: passedKeys, holder: "new", state: Succeeded},
-		"other handler":            {level: passedKeys, holder: "old", state: Succeeded, causeOfDrop: "task b of another handler holds"},
-		"other handler, earlier":   {level: passedKeys - 1, holder: "old", state: Failed, causeOfDrop: "task b has another handler"},
+		"same handler":             {level: passedKeys, owner: "new", state: Succeeded},
+		"other handler":            {level: passedKeys, owner: "old", state: Succeeded, causeOfDrop: "task b of another handler holds"},
+		"other handler, earlier":   {level: passedKeys - 1, owner: "old", state: Failed, causeOfDrop: "task b has another handler"},
 		"same work":                {level: passedKeys, own: keyModes["running"], state: Succeeded, runs: true},
 		"same work, earlier":       {level: passedKeys - 1, own: keyModes["running"], state: Succeeded},
 		"next page in a period":    {level: passedKeys, own: keyModes["hour"], body: "2", state: Succeeded, runs: true},
 		"same page in a period":    {level: passedKeys, own: keyModes["hour"], state: Succeeded, causeOfDrop: "it repeats this task"},
 		"same page, politely":      {level: passedKeys, own: keyModes["hour"], delay: second, state: Succeeded, causeOfDrop: "it repeats this task"},
 		"same page after a period": {level: passedKeys, own: keyModes["hour"], delay: 3600 * second, state: Succeeded, runs: true},
-		"key that another one has": {level: passedKeys, own: keyModes["queued"], holder: "new", state: Succeeded},
+		"key that another one has": {level: passedKeys, own: keyModes["queued"], owner: "new", state: Succeeded},
 	} {
 		s := newSeries(t, c.level, handling("new", c.own))
-		if c.holder != "" {
-			submitted(t, s.state, Submit{ID: "b", Options: handling(c.holder, keyModes["running"])}, OK, "")
+		if c.owner != "" {
+			submitted(t, s.state, Submit{ID: "b", Options: handling(c.owner, keyModes["running"])}, OK, "")
 		}
 		parent := s.end("a", Success, &Submit{ID: "a/1", Body: []byte(c.body), Delay: c.delay, Options: handling("new", keyModes["running"])})
 		if parent.State != c.state {
@@ -193,17 +193,17 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 	}
 }
 
-func TestKeyThatPassesWithinItsPeriodIsNotedOnce(t *testing.T) {
+func TestKeyThatPassesWithinItsPeriodIsRecordedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		level  uint64
 		mode   string
 		delay  int64
 		causes int
 	}{
-		"within the period": {level: notedPasses, mode: "hour", causes: 1},
-		"earlier level":     {level: notedPasses - 1, mode: "hour"},
-		"after the period":  {level: notedPasses, mode: "hour", delay: 3600 * second},
-		"no period":         {level: notedPasses, mode: "running"},
+		"within the period": {level: recordedPasses, mode: "hour", causes: 1},
+		"earlier level":     {level: recordedPasses - 1, mode: "hour"},
+		"after the period":  {level: recordedPasses, mode: "hour", delay: 3600 * second},
+		"no period":         {level: recordedPasses, mode: "running"},
 	} {
 		s := newSeries(t, c.level, handling("new", keyModes[c.mode]))
 		first := s.end("a", Success, &Submit{ID: "a/1", Body: []byte("2"), Delay: c.delay, Options: handling("new", keyModes[c.mode])})

@@ -164,17 +164,17 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	switch {
 	case u == nil || r.Code != OK:
 		return r
-	case b.holders[u.Key] != "":
-		r = Result{Code: Duplicate, Detail: b.holders[u.Key]}
+	case b.owners[u.Key] != "":
+		r = Result{Code: Duplicate, Detail: b.owners[u.Key]}
 	case s.passesKey(t, c):
 		b.uniques-- // the key is counted already
 	default:
 		r = s.uniqueAllowed(u)
 	}
-	if r.Code != Duplicate || s.Level < notedDrops || s.Level >= passedKeys {
+	if r.Code != Duplicate || s.Level < recordedDrops || s.Level >= passedKeys {
 		return r
 	}
-	if s.heldByOtherHandler(c, b.taken[b.holders[u.Key]]) {
+	if s.heldByOtherHandler(c, b.taken[b.owners[u.Key]]) {
 		return refuse(Conflict, "task %s has another handler and holds the unique key: add the handler's name to the key %q", r.Detail, u.Key)
 	}
 	return r
@@ -240,7 +240,7 @@ type batch struct {
 	requirements     newRequirements
 	files            newFiles
 	queues, keys     map[string]bool   // new queues and new keys
-	holders          map[string]string // new tasks by their unique key
+	owners           map[string]string // new tasks by their unique key
 	dependents       map[string]int    // number of new tasks that depend on a task, by the ID of that task
 	duplicates       map[string]string // task that holds the unique key of a submission, by the ID of the submission
 }
@@ -248,7 +248,7 @@ type batch struct {
 func (s *State) newBatch() *batch {
 	return &batch{s: s, live: len(s.tasks), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
 		queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
-		queues: map[string]bool{}, keys: map[string]bool{}, holders: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
+		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }
 
 // has reports whether the batch contains a task. b can be nil.
@@ -337,7 +337,7 @@ func (b *batch) addOptions(c *Submit) Result {
 		}
 	}
 	if o.Unique != nil {
-		b.holders[o.Unique.Key] = c.ID
+		b.owners[o.Unique.Key] = c.ID
 		b.uniques++
 		if b.uniques > maxUniques(b.s.Level) {
 			return refuse(Limit, "more than %d unique keys would be held, which is the limit", maxUniques(b.s.Level))

@@ -34,9 +34,9 @@ func (s *State) expectedChildren(c Command) (w submissions) {
 			continue
 		}
 		if u := c.Options.unique(); u != nil {
-			holder := s.UniqueHolder(u.Key)
-			passed := holder == w.parent && holder != "" && s.passesKey(s.Task(holder), c)
-			if taken[u.Key] || (holder != "" && !passed) {
+			owner := s.UniqueHolder(u.Key)
+			passed := owner == w.parent && owner != "" && s.passesKey(s.Task(owner), c)
+			if taken[u.Key] || (owner != "" && !passed) {
 				continue
 			}
 			taken[u.Key] = true

@@ -30,8 +30,8 @@ func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
 
 // isOverdue reports whether the deadline of a live task has passed.
 func (s *State) isOverdue(t *TaskRecord) bool {
-	if t.hasDateDeadline() && s.rest.redating.contains(t) {
-		return t.Deadline()+s.rest.redating.by <= s.Clock
+	if t.hasDateDeadline() && s.pending.redating.contains(t) {
+		return t.Deadline()+s.pending.redating.by <= s.Clock
 	}
 	return t.Deadline() > 0 && t.Deadline() <= s.Clock
 }
@@ -78,7 +78,7 @@ func (l *deadlineList) first() *TaskRecord {
 // because the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*TaskRecord
-	leavesSome := s.rest.redating.by != 0 // the heap has times of two calendars
+	leavesSome := s.pending.redating.by != 0 // the heap has times of two calendars
 	for t := s.deadlines.first(); !leavesSome && t != nil && t.Deadline() <= s.Clock; t = s.deadlines.first() {
 		s.deadlines.remove(t)
 		late = append(late, t)

@@ -93,30 +93,30 @@ func (d *delayedTasks) dueBytes(i int, now int64, limit int) int {
 
 // due returns the log time up to which delays have ended: a task waits for its time exactly if its NotBefore is later. It is behind
 // the clock while more tasks are due than one entry can start.
-func (s *State) due() int64 { return s.Clock - s.rest.lag }
+func (s *State) due() int64 { return s.Clock - s.pending.lag }
 
 // startDelayed queues the delayed tasks whose time has come, or a portion of them.
 func (s *State) startDelayed() {
-	if s.rest.redating.by != 0 { // the heap has times of two calendars
+	if s.pending.redating.by != 0 { // the heap has times of two calendars
 		return
 	}
 	if limit := int(s.portion()); s.Level < portions || s.delayed.dueBytes(0, s.Clock, limit) <= limit {
-		s.rest.lag = 0
+		s.pending.lag = 0
 	}
 	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
-		if s.rest.lag > 0 {
+		if s.pending.lag > 0 {
 			if !s.mayDo(starting) {
 				return
 			}
 			// Other tasks can have the same time. One nanosecond tells the records of the started ones from theirs.
 			t.NotBefore--
-			s.rest.lag = s.Clock - t.NotBefore
+			s.pending.lag = s.Clock - t.NotBefore
 			s.touch(t)
 			s.spend(starting, t)
 		}
 		s.endDelay(t)
 	}
-	s.rest.lag, s.delayed.byLine = 0, nil
+	s.pending.lag, s.delayed.byLine = 0, nil
 }
 
 // endDelay queues a delayed task whose time has come.

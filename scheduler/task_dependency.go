@@ -87,9 +87,9 @@ func (s *State) afterAllowed(id string, o *Timing, b *batch) Result {
 	return Result{Code: OK}
 }
 
-// noteEndStates stores the current states of the tasks on which t depends. A removed task keeps
+// recordEndStates stores the current states of the tasks on which t depends. A removed task keeps
 // its stored state, unless it was not final then.
-func (s *State) noteEndStates(t *TaskRecord) {
+func (s *State) recordEndStates(t *TaskRecord) {
 	o := t.Options
 	if o == nil || len(o.After) == 0 {
 		return
@@ -106,7 +106,7 @@ func (s *State) noteEndStates(t *TaskRecord) {
 	o.endStates = string(ended)
 }
 
-// canWaitAgain checks whether the condition of a retried task can still hold. noteEndStates must
+// canWaitAgain checks whether the condition of a retried task can still hold. recordEndStates must
 // have stored the states.
 func (d *dependencies) canWaitAgain(t *TaskRecord) Result {
 	o := t.timing()
@@ -211,15 +211,15 @@ func (d *dependencies) stop(t *TaskRecord) {
 	}
 }
 
-// end notes that a task has ended. updateDependents gets it later if other tasks wait for it.
+// end records that a task has ended. updateDependents gets it later if other tasks wait for it.
 func (d *dependencies) end(t *TaskRecord) {
 	if len(d.waiting[t.ID]) > 0 {
 		d.ended = append(d.ended, t)
 	}
 }
 
-// take removes and returns the tasks that have waited for the end in a note. Later ones wait for a retry of that task.
-func (d *dependencies) take(end note) []*TaskRecord {
+// take removes and returns the tasks that have waited for the end in a pending event. Later ones wait for a retry of that task.
+func (d *dependencies) take(end pendingEvent) []*TaskRecord {
 	list := d.waiting[end.name]
 	later := slices.IndexFunc(list, func(t *TaskRecord) bool { return t.Order > end.upTo })
 	if later < 0 {
@@ -296,9 +296,9 @@ func (s *State) failDependent(t *TaskRecord) {
 
 // updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
 // portion, it leaves that to a later entry.
-func (s *State) updateDependents(end note) {
+func (s *State) updateDependents(end pendingEvent) {
 	if !s.mayDo(informing) {
-		s.rest.ended.push(end)
+		s.pending.ended.push(end)
 		return
 	}
 	for _, t := range s.dependencies.take(end) {

@@ -27,11 +27,11 @@ func (s *State) startsInPeriod(t *TaskRecord, c *Submit) bool {
 	return own.While == WhilePeriod && start < t.Submitted+own.Period
 }
 
-// notePassedKey adds a cause to a successful task whose unique key gets a second task within its period. The next page of an
+// recordPassedKey adds a cause to a successful task whose unique key gets a second task within its period. The next page of an
 // import needs that, but a crawler does not expect it. Only the first task of such a series gets the cause.
-func (s *State) notePassedKey(t *TaskRecord, children []*Submit) {
+func (s *State) recordPassedKey(t *TaskRecord, children []*Submit) {
 	own := t.Options.unique()
-	if s.Level < notedPasses || own == nil {
+	if s.Level < recordedPasses || own == nil {
 		return
 	}
 	heir := withUniqueKey(children, own.Key)
@@ -50,7 +50,7 @@ func (s *State) notePassedKey(t *TaskRecord, children []*Submit) {
 // does the work of the subtask. sibling is the submission of the same report that gets the key, or nil.
 func (s *State) heldByOtherHandler(c, sibling *Submit) bool {
 	var needs []string
-	switch h, _ := s.uniqueKeys.holder(c.Options.Unique.Key); {
+	switch h, _ := s.uniqueKeys.owner(c.Options.Unique.Key); {
 	case sibling != nil:
 		needs = sibling.Options.Needs
 	case h.scope != nil:
@@ -63,10 +63,10 @@ func (s *State) heldByOtherHandler(c, sibling *Submit) bool {
 	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
 }
 
-// noteEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
+// explainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
 // or the ID of a failed or cancelled task.
-func (s *State) noteEndedSubtasks(t *TaskRecord, submits, children []*Submit) {
-	if s.Level < notedDrops || len(submits) == len(children) {
+func (s *State) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit) {
+	if s.Level < recordedDrops || len(submits) == len(children) {
 		return
 	}
 	for _, c := range submits {
@@ -79,17 +79,17 @@ func (s *State) noteEndedSubtasks(t *TaskRecord, submits, children []*Submit) {
 	}
 }
 
-// noteSnoozedEffects keeps the cause with which a worker reports that a snooze has discarded subtasks or writes.
-func (s *State) noteSnoozedEffects(t *TaskRecord, cause string) {
-	if s.Level >= notedDrops && cause != "" && t.Options.workKind().Name == kinds.Handler {
+// explainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or writes.
+func (s *State) explainSnooze(t *TaskRecord, cause string) {
+	if s.Level >= recordedDrops && cause != "" && t.Options.workKind().Name == kinds.Handler {
 		t.addCause(cause)
 	}
 }
 
-// noteDuplicates records which submissions of a successful report create no task, because another task holds their
+// recordDuplicates records which submissions of a successful report create no task, because another task holds their
 // unique key. children are the submissions that do create one. Call it before these exist.
-func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {
-	if s.Level < notedDuplicates || len(submits) == len(children) {
+func (s *State) recordDuplicates(t *TaskRecord, submits, children []*Submit) {
+	if s.Level < recordedDuplicates || len(submits) == len(children) {
 		return
 	}
 	for _, c := range submits {
@@ -98,26 +98,26 @@ func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {
 		if u == nil || s.Task(c.ID) != nil || slices.ContainsFunc(children, sameID) {
 			continue
 		}
-		holder, sibling := s.UniqueHolder(u.Key), withUniqueKey(children, u.Key)
+		owner, sibling := s.UniqueHolder(u.Key), withUniqueKey(children, u.Key)
 		if sibling != nil {
-			holder = sibling.ID
+			owner = sibling.ID
 		}
-		t.options().addDuplicate(c.ID, holder)
+		t.options().addDuplicate(c.ID, owner)
 		switch {
 		case s.Level < passedKeys:
 		case s.heldByOtherHandler(c, sibling):
-			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", c.ID, holder))
-		case holder == t.ID:
+			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", c.ID, owner))
+		case owner == t.ID:
 			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", c.ID))
 		}
 	}
 }
 
-func (o *TaskOptions) addDuplicate(subtask, holder string) {
+func (o *TaskOptions) addDuplicate(subtask, owner string) {
 	if o.duplicates == nil {
 		o.duplicates = new([]string)
 	}
-	*o.duplicates = append(*o.duplicates, subtask, holder)
+	*o.duplicates = append(*o.duplicates, subtask, owner)
 }
 
 // withUniqueKey returns the first submission with a unique key, or nil.
@@ -136,9 +136,9 @@ func (t *TaskRecord) DuplicateSubtasks() map[string]string {
 	if t.Options == nil || t.Options.duplicates == nil {
 		return nil
 	}
-	list, holders := *t.Options.duplicates, map[string]string{}
+	list, owners := *t.Options.duplicates, map[string]string{}
 	for i := 1; i < len(list); i += 2 {
-		holders[list[i-1]] = list[i]
+		owners[list[i-1]] = list[i]
 	}
-	return holders
+	return owners
 }

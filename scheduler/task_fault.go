@@ -12,7 +12,7 @@ import (
 // elsewhere. Only when every suitable worker is unfit does the last report count as a failure.
 //
 // After a failure or a fault, a task prefers the other workers. If only workers with marks (see worker_health.go) have
-// room, the task is held: it waits for a better worker while there is one. Tasks are not held earlier, because each
+// capacity, the task is held: it waits for a better worker while there is one. Tasks are not held earlier, because each
 // combination of avoided workers costs the placement a group.
 
 const (
@@ -115,7 +115,7 @@ func (s *State) returnFaulted(t *TaskRecord, c *Complete) {
 	w := s.workers.get(t.Worker)
 	s.requeueWithSuccessors(t)
 	if c.Status == Disturbed {
-		s.noteNeeded(w, t)
+		s.recordNeededTime(w, t)
 	}
 }
 
@@ -130,7 +130,7 @@ func (h *workerHealth) avoided(t *TaskRecord) []placement.Avoid {
 // a duration it avoids none, because the others may end too soon.
 func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid) {
 	nothingToAvoid := hold == notHeld && len(h.asideWorks) == 0
-	if nothingToAvoid || (t.IsTransaction() && t.Requirements().request().Duration > 0) {
+	if nothingToAvoid || (t.IsTransaction() && t.Requirements().forPlacement().Duration > 0) {
 		return nil
 	}
 	work := t.work()
@@ -164,8 +164,8 @@ func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid)
 		}
 		rules = append(rules, placement.Avoid{Mark: work.mark(pendingMark)}, placement.Avoid{Mark: work.mark(nearMark)})
 	}
-	if h.hasAside(work) { // last, because a rest has the least evidence
-		rules = append(rules, placement.Avoid{Mark: work.mark(restMark)})
+	if h.hasAside(work) { // last, because a cooldown has the least evidence
+		rules = append(rules, placement.Avoid{Mark: work.mark(cooldownMark)})
 	}
 	for i := range rules {
 		rules[i].Impatient = t.IsTransaction()

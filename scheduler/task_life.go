@@ -7,7 +7,7 @@ import "fmt"
 //
 // # States
 //
-//	Submit                      Step: a worker has room, it is the task's turn
+//	Submit                      Step: a worker has capacity, it is the task's turn
 //	  │    ┌────────────┐ ───────────────────────────────▶ ┌─────────────┐
 //	  └──▶ │   Queued   │                                  │   Running   │
 //	       └────────────┘ ◀─────────────────────────────── └─────────────┘
@@ -82,7 +82,7 @@ import "fmt"
 //     namespace while another one is first in its line. A running task builds on the changes of those
 //     before it, so revoking a task also revokes those behind it.
 //  5. No candidate is left that could start, unless the disks are full. The end of a task can
-//     release any number of others, so finish only notes that work. assignReady does it in a loop, at the end
+//     release any number of others, so finish only records that work. assignReady does it in a loop, at the end
 //     of Step and Advance. Beyond a portion, later entries continue, and the affected tasks wait (portion.go).
 //  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
 //     loaded its state decides like one that has applied the whole log.
@@ -131,12 +131,12 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	s.recordSource(t, c, parent)
 	if parent != nil {
 		s.inheritOutsiders(t, parent)
-		s.noteSentFrom(t, parent)
-		s.noteSender(t, parent)
-		s.noteOrigin(t, c, parent)
+		s.recordSentFrom(t, parent)
+		s.markOwnMessage(t, parent)
+		s.setOrigin(t, c, parent)
 	}
-	s.noteLateStart(t)
-	s.noteCaller(t)
+	s.markLateStart(t)
+	s.markCaller(t)
 	s.linkToStep(t, c, parent)
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
@@ -246,7 +246,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 		t.options().startsLate = true
 	}
 	t.Attempt = t.nextAttempt()
-	s.noteVersion(t)
+	s.recordRanVersion(t)
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
 	t.dropResumable()
@@ -258,13 +258,13 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	}
 	s.startInJob(t)
 	s.health.release(t)
-	s.health.noteProbe(t, w, s.Clock)
+	s.health.recordProbe(t, w, s.Clock)
 	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
 	s.uniqueKeys.release(t, true)
 	s.touch(t)
 	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
 	if len(t.places) > 0 && !shared {
-		s.noteSeries(t.places[0])
+		s.scheduleSeries(t.places[0])
 	}
 }
 
@@ -328,8 +328,8 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.blobs.chunks.pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	t.recallCauses() // the clients that wait for the task read it without the lock
-	s.noteReplied(t)
-	s.ties().noteEnded(t)
+	s.markReplied(t)
+	s.ties().markEnded(t)
 	s.leaveStep(t)
 	s.memory.count(t)
 	switch st {
@@ -354,7 +354,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.Job != "" {
 		s.countJob(s.jobs[t.Job], t)
 	} else if t.Namespace != "" {
-		s.noteEndOfBegin(t)
+		s.recordEndOfBegin(t)
 	}
 }
 

@@ -104,8 +104,8 @@ func (t *TaskRecord) wantsPlace(im Import) bool {
 	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.absent
 }
 
-// noteAbsent records which imports of a transaction have no line.
-func (s *State) noteAbsent(t *TaskRecord) {
+// recordAbsent records which imports of a transaction have no line.
+func (s *State) recordAbsent(t *TaskRecord) {
 	for i, im := range t.Options.imports() {
 		absent := s.namespaces.get(im.Name) == nil
 		t.Options.Sharing.Imports[i].absent = absent
@@ -118,7 +118,7 @@ func (s *State) noteAbsent(t *TaskRecord) {
 // takePlaces adds a queued transaction to its lines, unless it is stranded. The coming or going of one worker calls it for
 // all transactions, so it touches only those that change.
 func (s *State) takePlaces(t *TaskRecord) {
-	s.noteAbsent(t)
+	s.recordAbsent(t)
 	t.stranded = t.strands(s.Level)
 	if t.stranded {
 		if t.condition() != (Condition{}) {
@@ -148,7 +148,7 @@ func (s *State) joinLines(t *TaskRecord) {
 	}
 	s.enqueueIfFirst(t)
 	if len(t.places) > 0 {
-		s.noteSeries(t.places[0])
+		s.scheduleSeries(t.places[0])
 	}
 }
 

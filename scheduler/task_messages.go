@@ -30,9 +30,9 @@ func (l messageList) remove(t *TaskRecord) {
 	l[t.Namespace] = list[:last]
 }
 
-// noteSender marks a new subtask if a method sends it to its own namespace. The record of the parent expires long before
+// markOwnMessage marks a new subtask if a method sends it to its own namespace. The record of the parent expires long before
 // a yearly timer, so it cannot tell that later.
-func (s *State) noteSender(t, parent *TaskRecord) {
+func (s *State) markOwnMessage(t, parent *TaskRecord) {
 	betweenMethods := t.callsMethod() && parent.callsMethod()
 	if s.Level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
 		t.Options.ownMessage = true
@@ -74,7 +74,7 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
 	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
 	slices.SortFunc(own, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
-	s.cancelCalls(note{name: n.Name, remover: t.ID}, own)
+	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID}, own)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)
 	s.access.auditDrop(t, n.Name, s.moment())

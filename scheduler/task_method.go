@@ -36,8 +36,8 @@ func (t *TaskRecord) RanVersion() uint64 {
 	return t.Options.ranVersion
 }
 
-// noteVersion records the version of an attempt that begins.
-func (s *State) noteVersion(t *TaskRecord) {
+// recordRanVersion records the version of an attempt that begins.
+func (s *State) recordRanVersion(t *TaskRecord) {
 	if s.Level < tracedCalls || !t.callsMethod() {
 		return
 	}
@@ -55,8 +55,8 @@ func (t *TaskRecord) SentFrom() string {
 	return t.Options.sentFrom
 }
 
-// noteSentFrom marks a new subtask. Its failure is kept for longer than the record of its parent.
-func (s *State) noteSentFrom(t, parent *TaskRecord) {
+// recordSentFrom marks a new subtask. Its failure is kept for longer than the record of its parent.
+func (s *State) recordSentFrom(t, parent *TaskRecord) {
 	if s.Level >= tracedCalls && parent.callsMethod() && t.Namespace != parent.Namespace {
 		t.options().sentFrom = parent.Namespace
 	}

@@ -9,14 +9,14 @@ import "farm/scheduler/internal/placement"
 // still finish in less time, if it keeps a restart file. So the need falls to the lifetime of each new allocation that is too short.
 
 const (
-	// neededBits is the precision of the needed time. Each different time costs the placement a request.
+	// neededBits is the precision of the needed time. Each different time costs the placement a requirement.
 	neededBits = 5
 	// freshTime is the longest time after its start in which a worker counts as new.
 	freshTime = 30 * second
 )
 
-// noteNeeded follows the return of a task whose attempt was counted as cut short.
-func (s *State) noteNeeded(w *Worker, t *TaskRecord) {
+// recordNeededTime follows the return of a task whose attempt was counted as cut short.
+func (s *State) recordNeededTime(w *Worker, t *TaskRecord) {
 	if s.Level < thriftyAllocations {
 		return
 	}
@@ -29,7 +29,7 @@ func (s *State) noteNeeded(w *Worker, t *TaskRecord) {
 		inLine := t.Home() != "" || t.IsTransaction()
 		o.cutShort.insists = w.isAllocation() && !inLine && !t.toleratesLosses()
 	}
-	s.updateRequest(t)
+	s.updateRequirement(t)
 }
 
 // secondsAbove returns the first number of seconds with neededBits that exceeds a duration.
@@ -50,9 +50,9 @@ func (t *TaskRecord) neededUntil(now int64) int64 {
 	return 0
 }
 
-// request returns what the task asks of its worker.
-func (t *TaskRecord) request() placement.Request {
-	r := t.Requirements().request()
+// requirement returns what the task asks of its worker.
+func (t *TaskRecord) requirement() placement.Requirement {
+	r := t.Requirements().forPlacement()
 	if o := t.timing(); o.cutShort.insists {
 		r.Duration = max(r.Duration, int64(o.needed)*second)
 	}
@@ -74,7 +74,7 @@ func (s *State) offerWholeLifetime(w *Worker) {
 		if o := t.timing(); o.cutShort.insists && o.needed > offered && t.placing.Fits(&w.place) {
 			o.needed = offered
 			s.touch(t)
-			s.updateRequest(t)
+			s.updateRequirement(t)
 		}
 	}
 }

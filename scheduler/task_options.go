@@ -100,9 +100,9 @@ const (
 
 // optionWriter encodes options. n is their number.
 type optionWriter struct {
-	out  []byte
-	n    int
-	room [128]byte // buffer for the value of one option
+	out     []byte
+	n       int
+	scratch [128]byte // buffer for the value of one option
 }
 
 func (w *optionWriter) put(tag uint64, value []byte) {
@@ -113,35 +113,35 @@ func (w *optionWriter) put(tag uint64, value []byte) {
 // write writes the options that are set, by tag.
 func (o *TaskOptions) write(w *optionWriter) {
 	if len(o.Needs) > 0 {
-		w.put(optNeeds, appendStrings(w.room[:0], o.Needs))
+		w.put(optNeeds, appendStrings(w.scratch[:0], o.Needs))
 	}
 	if o.Queue != "" {
-		w.put(optQueue, wire.AppendString(w.room[:0], o.Queue))
+		w.put(optQueue, wire.AppendString(w.scratch[:0], o.Queue))
 	}
 	if o.Key != "" {
-		w.put(optKey, wire.AppendString(w.room[:0], o.Key))
+		w.put(optKey, wire.AppendString(w.scratch[:0], o.Key))
 	}
 	if o.Unique != nil {
-		w.put(optUnique, o.Unique.append(w.room[:0]))
+		w.put(optUnique, o.Unique.append(w.scratch[:0]))
 	}
 	o.Timing.write(w)
 	if o.Span.Count > 0 {
-		w.put(optSpan, wire.AppendUint(wire.AppendUint(w.room[:0], o.Span.First), o.Span.Count))
+		w.put(optSpan, wire.AppendUint(wire.AppendUint(w.scratch[:0], o.Span.First), o.Span.Count))
 	}
 	if o.Sharing != nil {
-		w.put(optSharing, o.Sharing.append(w.room[:0]))
+		w.put(optSharing, o.Sharing.append(w.scratch[:0]))
 	}
 	if o.standing != inLines {
-		w.put(optStanding, append(w.room[:0], byte(o.standing)))
+		w.put(optStanding, append(w.scratch[:0], byte(o.standing)))
 	}
 	if o.Trace != "" {
-		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
+		w.put(optTrace, wire.AppendString(w.scratch[:0], o.Trace))
 	}
 	if o.Work != "" {
-		w.put(optWork, wire.AppendString(w.room[:0], o.Work))
+		w.put(optWork, wire.AppendString(w.scratch[:0], o.Work))
 	}
 	if o.Requires != nil {
-		w.put(optRequires, o.Requires.append(w.room[:0]))
+		w.put(optRequires, o.Requires.append(w.scratch[:0]))
 	}
 	if o.Attached != nil {
 		w.put(optAttached, o.Attached.append(nil))
@@ -153,13 +153,13 @@ func (o *TaskOptions) write(w *optionWriter) {
 		w.put(optFiles, o.files.AppendTo(nil))
 	}
 	if o.setbacks != nil {
-		w.put(optSetbacks, o.setbacks.append(w.room[:0]))
+		w.put(optSetbacks, o.setbacks.append(w.scratch[:0]))
 	}
 	if o.resumable != nil {
-		w.put(optResumable, o.resumable.append(w.room[:0]))
+		w.put(optResumable, o.resumable.append(w.scratch[:0]))
 	}
 	if o.FailAfterLosses != 0 {
-		w.put(optLossLimit, wire.AppendInt(w.room[:0], int64(o.FailAfterLosses)))
+		w.put(optLossLimit, wire.AppendInt(w.scratch[:0], int64(o.FailAfterLosses)))
 	}
 	if o.singledOut {
 		w.put(optSingledOut, nil)
@@ -168,24 +168,24 @@ func (o *TaskOptions) write(w *optionWriter) {
 		w.put(optPostponed, nil)
 	}
 	if o.Fingerprint != nil {
-		w.put(optFingerprint, o.Fingerprint.append(w.room[:0]))
+		w.put(optFingerprint, o.Fingerprint.append(w.scratch[:0]))
 	}
 	if o.caller != 0 {
-		w.put(optCaller, append(w.room[:0], byte(o.caller)))
+		w.put(optCaller, append(w.scratch[:0], byte(o.caller)))
 	}
 	if o.outsiders != 0 {
-		w.put(optOutsiders, append(w.room[:0], byte(o.outsiders)))
+		w.put(optOutsiders, append(w.scratch[:0], byte(o.outsiders)))
 	}
 	o.writeForPeople(w)
 	if o.confined != nil {
-		w.put(optConfined, o.confined.append(w.room[:0]))
+		w.put(optConfined, o.confined.append(w.scratch[:0]))
 	}
 	o.writeOfMessage(w)
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
-		w.put(optReuseTerms, f.Terms.append(w.room[:0]))
+		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))
 	}
 	if o.race != nil {
 		w.put(optRace, o.race.append(nil))

@@ -5,10 +5,21 @@ import (
 	"slices"
 )
 
-// A client can wait for the messages of its task, and for their messages. So each of them stores its origin, the ID of that task.
-// A timer has no origin, and neither have its subtasks. A job would not serve: it has one program, and takes no methods.
+// A task can succeed long before the messages that it has sent. A client that reads the namespaces
+// in between would miss their changes, and would never learn of a message that fails. So each
+// message stores its origin: the ID of the client's task that has caused it, directly or through
+// other messages.
 //
-// liveList counts the live messages of each origin. A failed or cancelled message has two more records while it is kept:
+// Suppose that a client submits task a, which sends a/1, which sends a/1/1. Both messages have the
+// origin a. The client calls MessagesFrom until no message with that origin is live, and gets the
+// failed ones with the answer.
+//
+// A timer has no origin, and neither have its subtasks: the client would wait for ever for a timer
+// that sets itself again. A job could not replace the origin, because it has one program and takes
+// no methods.
+//
+// liveList counts the live messages of each origin. Two records list a failed or cancelled message
+// for as long as the farm keeps it:
 //
 //	go/<origin> <inverted order>       its ID
 //	gn/<namespace> <inverted order>    the same
@@ -21,9 +32,10 @@ func (t *TaskRecord) Origin() string {
 	return t.Options.origin
 }
 
-// noteOrigin gives a new subtask its origin. Work that touches no namespace needs none.
-func (s *State) noteOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
-	if t.Source().Tied() { // a reply gets its origin in noteReplied
+// setOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
+// job becomes the origin itself, if it or the subtask has a namespace.
+func (s *State) setOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
+	if t.Source().Tied() { // a reply gets its origin in markReplied
 		return
 	}
 	origin := parent.Origin()
@@ -50,6 +62,8 @@ func (l *liveList) countMessage(t *TaskRecord, by int) {
 	}
 }
 
+// isFailedMessage reports whether a task with an origin has failed or was cancelled. A request does
+// not count if its reply gets that outcome, because the sender then handles it.
 func (t *TaskRecord) isFailedMessage() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
 	return t.Origin() != "" && hasFailed && !t.tie().replied
@@ -71,8 +85,12 @@ func (t *TaskRecord) failureKeys() (keys []string) {
 	return append(keys, failuresFrom(t.Origin())+order, failuresIn(t.Namespace)+order)
 }
 
-// noteExpiredMessage marks the origin of a failed message that expires. A client would otherwise take the step for a success.
-func (r *retentionStore) noteExpiredMessage(t *TaskRecord) {
+// markExpiredMessage marks the origin of a failed message that expires. The records that list the
+// failure expire with the message, so a client that asks later would take the step for a success.
+// With the mark, MessagesFrom still reports that a message has failed.
+//
+// A task that is newer than the message has only reused the ID of the origin, and gets no mark.
+func (r *retentionStore) markExpiredMessage(t *TaskRecord) {
 	if !t.isFailedMessage() {
 		return
 	}
@@ -84,7 +102,10 @@ func (r *retentionStore) noteExpiredMessage(t *TaskRecord) {
 	}
 }
 
-// failedMessages returns at most limit messages under a prefix, the newest first. It stops at the first one that is outdated.
+// failedMessages returns at most limit messages that are listed under a prefix, the newest first.
+// The list can outlive the task or namespace that it is about. If a namespace is removed and
+// created again, for example, the old failures do not concern the new one. So the result ends
+// before the first message for which isOutdated is true.
 func (s *State) failedMessages(prefix string, limit int, isOutdated func(*TaskRecord) bool) (list []*TaskRecord) {
 	if limit <= 0 {
 		return nil
@@ -104,8 +125,9 @@ func (s *State) failedMessages(prefix string, limit int, isOutdated func(*TaskRe
 	return list
 }
 
-// MessagesFrom returns the number of live messages with an origin, and at most limit failed or cancelled ones. expired reports
-// that the farm no longer keeps a further one.
+// MessagesFrom returns the number of live messages with an origin, and at most limit failed or
+// cancelled ones. expired is true if a further message has failed, and the farm has since removed
+// it.
 func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*TaskRecord, expired bool) {
 	sender := s.Task(origin)
 	failed = s.failedMessages(failuresFrom(origin), limit, func(t *TaskRecord) bool {

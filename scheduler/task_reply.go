@@ -21,11 +21,11 @@ import (
 // awaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
 func (l tieRecords) awaitsReply(t *TaskRecord) bool {
 	x := t.tie()
-	return t.Source() == source.Request && l.holder(x.sender, replyName(x.reply)) != ""
+	return t.Source() == source.Request && l.owner(x.sender, replyName(x.reply)) != ""
 }
 
-// noteReplied decides whether the end of a request is the outcome for its reply.
-func (s *State) noteReplied(t *TaskRecord) {
+// markReplied decides whether the end of a request is the outcome for its reply.
+func (s *State) markReplied(t *TaskRecord) {
 	if !s.ties().awaitsReply(t) || t.needsRepair() {
 		return
 	}

@@ -42,12 +42,12 @@ func (r *Requirements) ForInputs(n uint64) *Requirements {
 	return &Requirements{r.Amounts, r.Duration, n}
 }
 
-// request returns the requirements for the placement. r can be nil.
-func (r *Requirements) request() placement.Request {
+// forPlacement returns the requirements for the placement. r can be nil.
+func (r *Requirements) forPlacement() placement.Requirement {
 	if r == nil {
-		return placement.Request{}
+		return placement.Requirement{}
 	}
-	return placement.Request{Amounts: r.Amounts, Duration: r.TotalDuration()}
+	return placement.Requirement{Amounts: r.Amounts, Duration: r.TotalDuration()}
 }
 
 // Requirements returns the greater requirements of a live task and its deployment, or nil.
@@ -69,14 +69,14 @@ func (t *TaskRecord) Requirements() *Requirements {
 func (s *State) setInputs(t *TaskRecord, n uint64) {
 	if r := t.Requirements().ForInputs(n); r != t.Requirements() {
 		t.Options.Requires = r
-		s.updateRequest(t)
+		s.updateRequirement(t)
 	}
 }
 
-// updateRequest tells the placement of a change in the request of a task that is not running.
-func (s *State) updateRequest(t *TaskRecord) {
+// updateRequirement tells the placement of a change in the requirement of a task that is not running.
+func (s *State) updateRequirement(t *TaskRecord) {
 	if t.placing.Joined() {
-		s.placement.SetRequest(&t.placing, t.request())
+		s.placement.SetRequirement(&t.placing, t.requirement())
 	}
 }
 
@@ -94,20 +94,20 @@ func (l queueList) requirementsAllowed(o *TaskOptions, level uint64) Result {
 }
 
 // newRequirements has the requirements of submissions that no live task has, and those that no task with a key has.
-type newRequirements struct{ all, keyed []placement.RequestKey }
+type newRequirements struct{ all, keyed []placement.RequirementKey }
 
 // addRequirements adds the requirements in o, and checks the limits.
 func (l queueList) addRequirements(to *newRequirements, o *TaskOptions) Result {
 	if o.Requires == nil {
 		return Result{Code: OK}
 	}
-	key := new(o.Requires.request()).Key()
-	add := func(list *[]placement.RequestKey, keyed bool) int {
-		if l.placement.HasRequest(key, keyed) || slices.Contains(*list, key) {
+	key := new(o.Requires.forPlacement()).Key()
+	add := func(list *[]placement.RequirementKey, keyed bool) int {
+		if l.placement.HasRequirement(key, keyed) || slices.Contains(*list, key) {
 			return 0
 		}
 		*list = append(*list, key)
-		return l.placement.Requests(keyed) + len(*list)
+		return l.placement.Requirements(keyed) + len(*list)
 	}
 	switch {
 	case add(&to.all, false) > MaxRequirements:
@@ -123,7 +123,7 @@ const usualTimeout = 600 * second
 
 // expectedEnd returns the log time by which a running task will probably have ended.
 func (t *TaskRecord) expectedEnd() int64 {
-	return t.Began() + cmp.Or(t.Requirements().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
+	return t.Began() + cmp.Or(t.Requirements().forPlacement().Duration, min(t.Timeout, MaxAhead), usualTimeout)
 }
 
 func (r *Requirements) append(b []byte) []byte {

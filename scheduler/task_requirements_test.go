@@ -145,9 +145,9 @@ func asking(o TaskOptions, cpus, gpus uint32) *TaskOptions {
 	return &o
 }
 
-// A large request starts although each small task that ends is replaced by another one, and the other workers
+// A large task starts although each small task that ends is replaced by another one, and the other workers
 // stay busy meanwhile.
-func TestLargeRequestsDoNotStarve(t *testing.T) {
+func TestLargeRequirementsDoNotStarve(t *testing.T) {
 	var none TaskOptions
 	keyA, keyB, limited := TaskOptions{Key: "a"}, TaskOptions{Key: "b"}, TaskOptions{Queue: "limited"}
 	offer := Offer{Amounts: asking(none, 4, 4).Requires.Amounts}
@@ -207,7 +207,7 @@ func TestDurationFollowsInputs(t *testing.T) {
 	f.step(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 5, Options: &TaskOptions{Requires: r}})
 	want := func(id string, seconds int64) {
 		t.Helper()
-		if got := f.state.Task(id).Requirements().request().Duration; got != seconds*second {
+		if got := f.state.Task(id).Requirements().forPlacement().Duration; got != seconds*second {
 			t.Errorf("task %s needs %d ns, want %d s", id, got, seconds)
 		}
 	}

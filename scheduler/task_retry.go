@@ -16,7 +16,7 @@ import (
 // From the level retriedWaits on, that includes the wait for a change of a namespace.
 type Retry struct {
 	ID      string
-	Request string // ID of the client's request; repeating the last request of a task changes nothing
+	Request string // ID of the client call; repeating the last one of a task changes nothing
 	// Selected means that a filter has chosen the task, so that a final answer stays. It needs the level finalAnswers.
 	Selected bool
 }
@@ -54,11 +54,11 @@ func (s *State) retry(c *Retry) Result {
 	case t.timing().retriedBy(c.Request):
 		return Result{Code: Duplicate, Order: t.Order}
 	case s.Level >= EndedBackoffs && t.State == Queued && t.inBackoff(s.due()):
-		t.noteRequest(c.Request)
+		t.setRetryID(c.Request)
 		s.endBackoff(t)
 		return Result{Code: OK, Order: t.Order}
 	case s.Level >= retriedWaits && t.Blocked():
-		t.noteRequest(c.Request)
+		t.setRetryID(c.Request)
 		s.endWait(t)
 		return Result{Code: OK, Order: t.Order}
 	case !t.State.Final():
@@ -79,14 +79,14 @@ func (s *State) retry(c *Retry) Result {
 }
 
 // revive makes a finished task live again, after retryAllowed and removeRetained.
-func (s *State) revive(t *TaskRecord, request string) {
+func (s *State) revive(t *TaskRecord, retryID string) {
 	s.rejoinStep(t)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
 	t.leaveRecord()
 	t.keepOutcome(t.Outcome, s.Level)
 	t.inheritSetback(t, s.Level)
-	s.noteStarter(t)
+	s.recordStarter(t)
 	s.widenConfinement(t)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
 	t.NotBefore = s.startOfRetry(t)
@@ -100,7 +100,7 @@ func (s *State) revive(t *TaskRecord, request string) {
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
-	t.noteRequest(request)
+	t.setRetryID(retryID)
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
 }
@@ -122,10 +122,10 @@ func (s *State) endWait(t *TaskRecord) {
 	s.enqueue(t)
 }
 
-// noteRequest stores the ID of a client's request to retry the task, unless it is empty.
-func (t *TaskRecord) noteRequest(request string) {
-	if request != "" {
-		t.options().request = new(request)
+// setRetryID stores the ID of a client call that retries the task, unless it is empty.
+func (t *TaskRecord) setRetryID(retryID string) {
+	if retryID != "" {
+		t.options().retryID = new(retryID)
 	}
 }
 
@@ -154,7 +154,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 	if r := s.uniqueKeyAvailable(t); r.Code != OK {
 		return r
 	}
-	s.noteEndStates(t)
+	s.recordEndStates(t)
 	if r := s.dependencies.canWaitAgain(t); r.Code != OK {
 		return r
 	}
@@ -221,7 +221,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 		s.unfinished.remove(j.ID, t.Order)
 	}
 	j.uncountCancelled(t)
-	j.noteRetried(t, s.Level)
+	j.recordRetried(t, s.Level)
 	if !j.Stop.Reached {
 		s.uncountFailedTask(j, t)
 	}

@@ -11,7 +11,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// A program or command of a job can have a fingerprint. When it succeeds, the state notes it under that fingerprint, for
+// A program or command of a job can have a fingerprint. When it succeeds, the state records it under that fingerprint, for
 // as long as it keeps the task. A later task with the same fingerprint can then ask for its result. It gets a copy of the
 // outcome and references of its own to the files, and succeeds in the command that submits it. From then on, it
 // does not depend on the earlier task.
@@ -232,8 +232,8 @@ func (t *TaskRecord) satisfies(wanted *WorkFingerprint) bool {
 	return sameFiles && rightJob && keepsEnough && suitsFold
 }
 
-// noteNamedFiles stores the state in which a successful run has left its named files. Zero matches no later task.
-func (t *TaskRecord) noteNamedFiles(left chunk.Hash) {
+// recordNamedFiles stores the state in which a successful run has left its named files. Zero matches no later task.
+func (t *TaskRecord) recordNamedFiles(left chunk.Hash) {
 	if f := t.Options.fingerprint(); f != nil && f.Terms.Named != (chunk.Hash{}) {
 		own := *f
 		own.Terms.Named = left
@@ -246,8 +246,8 @@ func (t *TaskRecord) endsReuse(level uint64) bool {
 	return level >= NamedFiles || t.Options.folder() != ""
 }
 
-// noteFingerprint applies the fingerprint of a submitted task that must run.
-func (s *State) noteFingerprint(t *TaskRecord) {
+// applyFingerprint applies the fingerprint of a submitted task that must run.
+func (s *State) applyFingerprint(t *TaskRecord) {
 	f := t.Options.fingerprint()
 	if f != nil && f.Reuse {
 		s.jobs[t.Job].Reuse.Asked = true
@@ -269,7 +269,7 @@ func (s *State) submitReusing(c *Submit, earlier *TaskRecord, by string) Result 
 	}
 	t := s.createTask(&x, nil, by)
 	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), s.Clock)
-	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated request
+	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
 	s.blobs.dropRepeatedInput(t, c)
 	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
 	j := s.jobs[t.Job]
@@ -339,7 +339,7 @@ func (l reusableTasks) put(sum chunk.Hash, ids []string) {
 // reusable reports whether a finished task can give its result to others.
 func (t *TaskRecord) reusable() bool { return t.State == Succeeded && t.Options.fingerprint() != nil }
 
-// add notes a task that has just become final. A computed result replaces the earlier ones, because something that farm
+// add records a task that has just become final. A computed result replaces the earlier ones, because something that farm
 // cannot see may have changed. A failed run can have replaced their outputs too.
 func (l reusableTasks) add(t *TaskRecord, level uint64) {
 	if f := t.Options.fingerprint(); f != nil && f.From == "" && (t.reusable() || t.endsReuse(level)) {

@@ -42,29 +42,29 @@ func (o *runState) writeOfMessage(w *optionWriter) {
 		w.put(optStartsLate, nil)
 	}
 	if o.origin != "" {
-		w.put(optOrigin, wire.AppendString(w.room[:0], o.origin))
+		w.put(optOrigin, wire.AppendString(w.scratch[:0], o.origin))
 	}
 	if o.expiredMessage {
 		w.put(optExpired, nil)
 	}
 	if o.tie != nil {
-		w.put(optTie, o.tie.append(w.room[:0]))
+		w.put(optTie, o.tie.append(w.scratch[:0]))
 	}
 	if o.step != nil {
-		w.put(optStep, o.step.append(w.room[:0]))
+		w.put(optStep, o.step.append(w.scratch[:0]))
 	}
 }
 
 // writeForPeople writes the options that only explain a task.
 func (o *runState) writeForPeople(w *optionWriter) {
 	if o.ranVersion != 0 {
-		w.put(optRanVersion, wire.AppendUint(w.room[:0], o.ranVersion))
+		w.put(optRanVersion, wire.AppendUint(w.scratch[:0], o.ranVersion))
 	}
 	if o.sentFrom != "" {
-		w.put(optSentFrom, wire.AppendString(w.room[:0], o.sentFrom))
+		w.put(optSentFrom, wire.AppendString(w.scratch[:0], o.sentFrom))
 	}
 	if o.timerRemark != nil {
-		w.put(optTimerRemark, wire.AppendString(w.room[:0], *o.timerRemark))
+		w.put(optTimerRemark, wire.AppendString(w.scratch[:0], *o.timerRemark))
 	}
 }
 

@@ -34,7 +34,7 @@ func wantHearing(s *bank, id string, want source.Hearing) {
 func TestSourceIsNoSpellingOfAnID(t *testing.T) {
 	acrossLevels(t, func(s *bank, upgrade func() bool) {
 		ids, want := []string{"fee.run-1", "fee-nightly.20270101T020000Z"}, source.Answer
-		if s.state.Level == 8 { // the numbers of parked tasks rest on the old rule
+		if s.state.Level == 8 { // the numbers of parked tasks depend on the old rule
 			want = source.Unheard
 		}
 		for _, id := range ids {

@@ -42,7 +42,7 @@ func (s *State) submit(c *Submit, by string) Result {
 		}
 	}
 	t := s.createTask(c, nil, by)
-	s.noteFingerprint(t)
+	s.applyFingerprint(t)
 	return Result{Code: OK, Order: t.Order}
 }
 
@@ -106,7 +106,7 @@ func (s *State) codeAllowed(c *Submit, j *Job, b *batch) Result {
 }
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
-// Duplicate and names the holder.
+// Duplicate and names the owner.
 func (s *State) uniqueAllowed(u *UniqueKey) Result {
 	if id := s.UniqueHolder(u.Key); id != "" {
 		r := Result{Code: Duplicate, Detail: id}

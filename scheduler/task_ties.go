@@ -86,8 +86,8 @@ type observedTies struct {
 
 func (s *State) ties() observedTies { return observedTies{tieRecords{s.rec}, &s.retention} }
 
-// holder returns the ID of the task with a name, or "".
-func (l tieRecords) holder(namespace, name string) string {
+// owner returns the ID of the task with a name, or "".
+func (l tieRecords) owner(namespace, name string) string {
 	b := l.rec.Get(tieKey(namespace, name))
 	if b == nil {
 		return ""
@@ -97,7 +97,7 @@ func (l tieRecords) holder(namespace, name string) string {
 
 // holds reports whether a task is tied, and its object still wants it.
 func (l tieRecords) holds(t *TaskRecord) bool {
-	return t.Source().Tied() && l.holder(t.Namespace, t.tieName()) == t.ID
+	return t.Source().Tied() && l.owner(t.Namespace, t.tieName()) == t.ID
 }
 
 func (l tieRecords) count(namespace string) int {
@@ -108,9 +108,9 @@ func (l tieRecords) count(namespace string) int {
 	return int(n)
 }
 
-// set gives a name to a task, or to none if the ID is empty. It returns the earlier holder, or "".
+// set gives a name to a task, or to none if the ID is empty. It returns the earlier owner, or "".
 func (l tieRecords) set(namespace, name, id string) (earlier string) {
-	earlier = l.holder(namespace, name)
+	earlier = l.owner(namespace, name)
 	n := l.count(namespace)
 	if earlier != "" {
 		n--
@@ -142,15 +142,15 @@ func (l observedTies) clear(namespace string) bool {
 		return false
 	}
 	keys := []string{tieCountKey(namespace)}
-	var holders []string
+	var owners []string
 	l.rec.Scan(tieKey(namespace, ""), "", func(key string, b []byte) bool {
-		keys, holders = append(keys, key), append(holders, string(b[1:]))
+		keys, owners = append(keys, key), append(owners, string(b[1:]))
 		return true
 	})
 	for _, key := range keys {
 		l.rec.Delete(key)
 	}
-	for _, id := range holders {
+	for _, id := range owners {
 		if t := l.retention.task(id); t != nil && t.isOwed() {
 			l.retention.announceChange(t)
 		}
@@ -172,11 +172,11 @@ func (s *State) endTies(namespace string, remover *TaskRecord) {
 	}
 	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.Source().Tied() })
 	slices.SortFunc(tied, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
-	s.cancelCalls(note{name: namespace, remover: remover.ID, state: onlyTied}, tied)
+	s.cancelCalls(pendingEvent{name: namespace, remover: remover.ID, state: onlyTied}, tied)
 }
 
-// noteEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
-func (l tieRecords) noteEnded(t *TaskRecord) {
+// markEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
+func (l tieRecords) markEnded(t *TaskRecord) {
 	if t.State == Cancelled && t.Source().Tied() && !l.holds(t) {
 		t.Options.tie.ended = true
 	}

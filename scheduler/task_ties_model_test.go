@@ -201,7 +201,7 @@ func (m *tieModel) step() {
 	default:
 		m.runMethod()
 	}
-	if len(m.s.rest.cancelled.list) > 0 {
+	if len(m.s.pending.cancelled.list) > 0 {
 		m.seen["removal in portions"]++
 	}
 	if m.one(10) {

@@ -62,7 +62,7 @@ func (s *State) tiedSubmits(t *TaskRecord, c *Complete) ([]*Submit, Result) {
 		if timer := tieSubmit(t, submits, x.Task, &tie{timer: x.Name}); timer == nil || timer.Namespace != t.Namespace {
 			return nil, refuse(Invalid, "the timer %s must call a method in its own namespace, without an ID or a unique key", x.Name)
 		}
-		if s.ties().holder(t.Namespace, x.Name) == "" {
+		if s.ties().owner(t.Namespace, x.Name) == "" {
 			added++
 		}
 	}
@@ -111,7 +111,7 @@ func (s *State) withoutMovedTimers(t *TaskRecord, children []*Submit) []*Submit 
 		if c.tie == nil || c.tie.timer == "" {
 			return false
 		}
-		earlier := s.tasks[s.ties().holder(t.Namespace, c.tie.timer)]
+		earlier := s.tasks[s.ties().owner(t.Namespace, c.tie.timer)]
 		return earlier != nil && earlier != t
 	})
 }

@@ -33,7 +33,7 @@ type Timing struct {
 	cutShort  cutShort // beside AfterWhen, so that the options take less memory
 	needed    uint32   // seconds, see task_needed.go
 	endStates string   // a byte with the state of each task in After when it ended, see task_dependency.go
-	request   *string  // ID of the last request that retried the task, or nil; a pointer takes less memory
+	retryID   *string  // ID of the last client call that retried the task, or nil; a pointer takes less memory
 	resent    int64    // time from TaskRecord.Started until the worker received the attempt, if it was sent again
 }
 
@@ -46,7 +46,7 @@ const (
 	optKeep     = 24
 	optAfter    = 25
 	optEnded    = 30
-	optRequest  = 31
+	optRetryID  = 31
 	optCutShort = 32
 	optResent   = 33
 	optNeeded   = 34
@@ -71,43 +71,43 @@ func (s *State) horizon() int64 {
 	return min(max(left, 0), maxHorizon)
 }
 
-// retriedBy reports whether a request is the last one that has retried the task.
-func (o *Timing) retriedBy(request string) bool { return o.request != nil && *o.request == request }
+// retriedBy reports whether a client call is the last one that has retried the task.
+func (o *Timing) retriedBy(retryID string) bool { return o.retryID != nil && *o.retryID == retryID }
 
 // none reports whether no option is set.
 func (o *Timing) none() bool {
 	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && o.endStates == "" && o.request == nil && o.cutShort.all == 0 && o.resent == 0
+		len(o.After) == 0 && o.endStates == "" && o.retryID == nil && o.cutShort.all == 0 && o.resent == 0
 }
 
 func (o *Timing) write(w *optionWriter) {
 	whole := func(tag uint64, v int64) {
 		if v != 0 {
-			w.put(tag, wire.AppendInt(w.room[:0], v))
+			w.put(tag, wire.AppendInt(w.scratch[:0], v))
 		}
 	}
 	if o.Backoff != 0 || o.BackoffMax != 0 {
-		w.put(optBackoff, wire.AppendInt(wire.AppendInt(w.room[:0], o.Backoff), o.BackoffMax))
+		w.put(optBackoff, wire.AppendInt(wire.AppendInt(w.scratch[:0], o.Backoff), o.BackoffMax))
 	}
 	whole(optDeadline, o.Deadline)
 	whole(optWithin, o.Within)
 	whole(optAt, o.At)
 	whole(optKeep, o.Keep)
 	if len(o.After) > 0 {
-		w.put(optAfter, appendStrings(append(w.room[:0], byte(o.AfterWhen)), o.After))
+		w.put(optAfter, appendStrings(append(w.scratch[:0], byte(o.AfterWhen)), o.After))
 	}
 	if o.endStates != "" {
-		w.put(optEnded, append(w.room[:0], o.endStates...))
+		w.put(optEnded, append(w.scratch[:0], o.endStates...))
 	}
-	if o.request != nil {
-		w.put(optRequest, append(w.room[:0], *o.request...))
+	if o.retryID != nil {
+		w.put(optRetryID, append(w.scratch[:0], *o.retryID...))
 	}
 	if o.cutShort.all > 0 {
-		w.put(optCutShort, append(w.room[:0], o.cutShort.all, o.cutShort.inVain))
+		w.put(optCutShort, append(w.scratch[:0], o.cutShort.all, o.cutShort.inVain))
 	}
 	whole(optResent, o.resent)
 	if o.needed > 0 {
-		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.room[:0], uint64(o.needed)), o.cutShort.insists))
+		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.scratch[:0], uint64(o.needed)), o.cutShort.insists))
 	}
 }
 
@@ -128,8 +128,8 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 		o.AfterWhen, o.After = When(r.Byte()), readStrings(r)
 	case optEnded:
 		o.endStates = string(r.Fixed(len(r.Rest())))
-	case optRequest:
-		o.request = new(string(r.Fixed(len(r.Rest()))))
+	case optRetryID:
+		o.retryID = new(string(r.Fixed(len(r.Rest()))))
 	case optCutShort:
 		o.cutShort.all, o.cutShort.inVain = r.Byte(), r.Byte()
 	case optNeeded:
@@ -161,7 +161,7 @@ func (o *Timing) allowed(horizon int64) Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != "" || o.request != nil || o.resent != 0, o.cutShort != cutShort{} || o.needed != 0:
+	case o.endStates != "" || o.retryID != nil || o.resent != 0, o.cutShort != cutShort{} || o.needed != 0:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()
@@ -203,7 +203,7 @@ func (s *State) setTimes(t *TaskRecord) {
 		o.Deadline = s.logTime(o.Deadline)
 	}
 	t.setDeadline(s.Clock)
-	s.noteEndStates(t)
+	s.recordEndStates(t)
 }
 
 // timing returns the Timing of a task. The caller must not change it, because tasks without

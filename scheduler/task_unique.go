@@ -63,8 +63,8 @@ func readUnique(r *wire.Reader) *UniqueKey {
 	return &UniqueKey{Key: r.String(), While: While(r.Byte()), Period: r.Int()}
 }
 
-// holder is the record U/<key>.
-type holder struct {
+// keyOwner is the record U/<key>.
+type keyOwner struct {
 	task  string
 	while While
 	until int64  // end of a period, which an ancestor can have passed on with the key; 0: none
@@ -74,11 +74,11 @@ type holder struct {
 }
 
 const (
-	scopedVersion    = 2 // format of a holder with a scope
+	scopedVersion    = 2 // format of an owner with a scope
 	scheduledVersion = 3 // precedes the format, and is followed by a scheduledPeriod
 )
 
-func (k *uniqueKeys) holder(key string) (h holder, there bool) {
+func (k *uniqueKeys) owner(key string) (h keyOwner, there bool) {
 	rec := k.rec.Get("U/" + key)
 	if rec == nil {
 		return h, false
@@ -102,14 +102,14 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 	return h, true
 }
 
-func (h *holder) expired(now int64) bool { return h.while == WhilePeriod && h.until <= now }
+func (h *keyOwner) expired(now int64) bool { return h.while == WhilePeriod && h.until <= now }
 
 // hold gives a task its unique key. No other task can hold the key, except for a parent that passes it on. The rest of
 // the parent's period then passes on too.
 func (k *uniqueKeys) hold(t *TaskRecord, now int64, level uint64) {
 	u := t.Options.Unique
-	h := holder{task: t.ID, while: u.While}
-	if old, there := k.holder(u.Key); there {
+	h := keyOwner{task: t.ID, while: u.While}
+	if old, there := k.owner(u.Key); there {
 		k.remove(u.Key, &old)
 		if old.until > now {
 			h.until, h.scheduled = old.until, old.scheduled
@@ -125,8 +125,8 @@ func (k *uniqueKeys) hold(t *TaskRecord, now int64, level uint64) {
 	k.put(u.Key, &h)
 }
 
-// put stores the holder of a key that has none.
-func (k *uniqueKeys) put(key string, h *holder) {
+// put stores the owner of a key that has none.
+func (k *uniqueKeys) put(key string, h *keyOwner) {
 	if h.while == WhilePeriod {
 		k.rec.Put(expiryKey(h.until, key), []byte{recordVersion})
 		if k.nextExpiry == 0 || h.until < k.nextExpiry {
@@ -165,17 +165,17 @@ func (k *uniqueKeys) release(t *TaskRecord, begun bool) {
 	if u.While == WhilePeriod || begun && u.While != WhileQueued {
 		return
 	}
-	h, there := k.holder(u.Key)
+	h, there := k.owner(u.Key)
 	if !there || h.task != t.ID {
 		return
 	}
 	k.remove(u.Key, &h)
 	if h.until != 0 { // the period of an ancestor may last longer
-		k.put(u.Key, &holder{task: t.ID, while: WhilePeriod, until: h.until, scope: new(t.Scope()), scheduled: h.scheduled})
+		k.put(u.Key, &keyOwner{task: t.ID, while: WhilePeriod, until: h.until, scope: new(t.Scope()), scheduled: h.scheduled})
 	}
 }
 
-func (k *uniqueKeys) remove(key string, h *holder) {
+func (k *uniqueKeys) remove(key string, h *keyOwner) {
 	k.rec.Delete("U/" + key)
 	if h.while == WhilePeriod {
 		k.rec.Delete(expiryKey(h.until, key))
@@ -205,7 +205,7 @@ func (k *uniqueKeys) expire(now int64) {
 		return true
 	})
 	for _, key := range over {
-		if h, there := k.holder(key); there {
+		if h, there := k.owner(key); there {
 			k.remove(key, &h)
 		}
 	}

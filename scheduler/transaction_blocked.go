@@ -89,8 +89,8 @@ func (s *State) limitWait(t *TaskRecord, until int64) {
 		return
 	}
 	t.NotBefore = max(s.logTime(min(until, s.Today()+maxDelay)), s.Clock+1)
-	t.Options.At = t.NotBefore       // it follows corrections of the calendar
-	if s.rest.redating.contains(t) { // but this one is in its time already
+	t.Options.At = t.NotBefore          // it follows corrections of the calendar
+	if s.pending.redating.contains(t) { // but this one is in its time already
 		t.Options.At = 0
 	}
 	s.delayed.add(t)
@@ -104,8 +104,8 @@ func (s *State) dropWaitLimit(t *TaskRecord) {
 	}
 }
 
-// noteChange records that a namespace has changed.
-func (b *blockedTasks) noteChange(name string) {
+// markChanged records that a namespace has changed.
+func (b *blockedTasks) markChanged(name string) {
 	if len(b.byNamespace[name]) > 0 {
 		b.changed = append(b.changed, name)
 	}

@@ -15,7 +15,7 @@ import (
 // the same time anyway.
 //
 // Later messages pass one that waits, because they may wake it. But a message that sends to a channel, or
-// closes it, must not pass one that waits for room there.
+// closes it, must not pass one that waits for space there.
 
 // Condition describes for what an attempt waits, and how it has used channels.
 type Condition struct {
@@ -26,7 +26,7 @@ type Condition struct {
 	GuardIn string
 	Channel bool // the attempt has sent to a channel or closed one
 	Closes  bool // it has closed a full channel
-	Room    bool // it waits for room in a channel
+	Room    bool // it waits for space in a channel
 	Sent    bool // it has sent a message before it waited
 }
 
@@ -170,7 +170,7 @@ func (t *TaskRecord) passesWoken(n *NamespaceRecord) bool {
 	return false
 }
 
-// passesBlocked reports whether an earlier message of the same sender waits for room in a channel.
+// passesBlocked reports whether an earlier message of the same sender waits for space in a channel.
 func (s *State) passesBlocked(t *TaskRecord) bool {
 	sender := s.Task(t.Parent)
 	return slices.ContainsFunc(s.blocked.byNamespace[t.Namespace], func(o *TaskRecord) bool {

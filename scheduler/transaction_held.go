@@ -106,7 +106,7 @@ func (s *State) stepAside(t *TaskRecord) {
 // returnToLines gives all places to a transaction that stands aside, and that the placement has just chosen.
 func (s *State) returnToLines(t *TaskRecord) {
 	s.setStanding(t, inLines)
-	s.noteAbsent(t)
+	s.recordAbsent(t)
 	s.joinLines(t)
 	switch {
 	case !s.needsClaim(t) || !t.mayClaim():
@@ -163,7 +163,7 @@ func (s *State) reviewClaims(selects func(*TaskRecord) bool) {
 			s.stepAside(t)
 		case t.behindIn() == nil:
 			s.placement.Dequeue(&t.placing)
-			s.rest.turns = append(s.rest.turns, t)
+			s.pending.turns = append(s.pending.turns, t)
 		}
 	}
 }

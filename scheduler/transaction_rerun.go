@@ -100,8 +100,8 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 // queues only the oldest. Beyond the portion, it leaves that to a later entry.
 func (s *State) wake(name string) {
 	if !s.mayDo(waking) {
-		if !s.rest.changed.has(name) {
-			s.rest.changed.push(note{name: name})
+		if !s.pending.changed.has(name) {
+			s.pending.changed.push(pendingEvent{name: name})
 		}
 		return
 	}

@@ -44,9 +44,9 @@ func (t *TaskRecord) series() []*TaskRecord {
 	return line[:sort.Search(len(line), func(i int) bool { return line[i].State != Running })]
 }
 
-// noteSeries makes followUp look for transactions that can follow the first task of a line. That must wait until
+// scheduleSeries makes followUp look for transactions that can follow the first task of a line. That must wait until
 // the command has put all tasks into their lines.
-func (s *State) noteSeries(n *NamespaceRecord) {
+func (s *State) scheduleSeries(n *NamespaceRecord) {
 	if s.Level >= transactionSeries && len(n.tasks) > 1 && len(n.tasks[0].series()) > 0 {
 		s.extensible = append(s.extensible, n)
 	}

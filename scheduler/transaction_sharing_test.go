@@ -260,7 +260,7 @@ func checkLines(s *State) error {
 			return fmt.Errorf("task %s has an option that level %d lacks", id, s.Level)
 		}
 	}
-	return checkLineMembers(s)
+	return checkTasksInLines(s)
 }
 
 func hasLivingWorker(s *State, t *TaskRecord) bool {
@@ -281,7 +281,7 @@ func checkSeries(t, before *TaskRecord) error {
 	return nil
 }
 
-func checkLineMembers(s *State) error {
+func checkTasksInLines(s *State) error {
 	for name, n := range s.namespaces.byName {
 		for i, t := range n.tasks {
 			if t.InAdvance() && t.State != Running {
@@ -338,7 +338,7 @@ func (s *State) blockedStamps() awaitedStamps {
 func (all awaitedStamps) check(s *State) error {
 	for t, was := range all {
 		for _, stamp := range was {
-			willWake := s.rest.changed.has(stamp.Namespace)
+			willWake := s.pending.changed.has(stamp.Namespace)
 			if t.Blocked() && stamp != s.Stamp(stamp.Namespace) && !willWake && !hasScout(s, t, stamp.Namespace) {
 				return fmt.Errorf("task %s is still blocked after a change", t.ID)
 			}
@@ -354,7 +354,7 @@ func hasScout(s *State, t *TaskRecord, name string) bool {
 
 // ---- transcripts ----
 
-// take is State.take. It also notes what assigned transactions read, and checks the lines.
+// take is State.take. It also records what assigned transactions read, and checks the lines.
 func (p *player) take() []string {
 	for _, e := range p.s.effects {
 		if e.Kind != Assigned {

@@ -162,7 +162,7 @@ func (w *Worker) begun(tasks []*TaskRecord, began []AttemptRef, guess bool) (beg
 
 // blame counts the loss of a worker against the tasks that may have caused it, unless they are spared.
 func (s *State) blame(w *Worker, begun []*TaskRecord, spared func(*TaskRecord) bool, cause string) {
-	s.workers.noteLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
+	s.workers.recordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
 	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
 		t.Losses++
 		t.addCause("worker " + w.ID + " was lost: " + cause)

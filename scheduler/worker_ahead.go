@@ -68,7 +68,7 @@ func (s *State) isExcessAdvance(t *TaskRecord, w *Worker) bool {
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.
 func (s *State) mayGetInAdvance(w *Worker, t *TaskRecord) bool {
 	// The task would begin on the changes of the earlier one. If those never commit, farm can undo only what is inside it.
-	if s.Level >= committedEffects && t.canActOutside(w) {
+	if s.Level >= committedSideEffects && t.canActOutside(w) {
 		return false
 	}
 	return !s.isLaden(w) && !s.mustHold(t) && s.mayReceiveInputs(w, t)

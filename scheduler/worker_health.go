@@ -18,7 +18,7 @@ import (
 //	aside     tasks that failed there have succeeded elsewhere
 //
 // Only the last mark keeps new tasks away, and only it is shown. Failures alone never cause it, because the inputs can be bad.
-// They only let a worker rest, see worker_streak.go.
+// They only let a worker cool down, see worker_streak.go.
 //
 // Each mark ends by itself, see review. A success on the worker ends all but unfit, which may concern only some inputs.
 // A worker that is lost or starts again has no doubts.
@@ -35,7 +35,7 @@ const (
 	reviewStep   = 5 * second // reviews take place at multiples of it, because each can examine all running tasks
 
 	maxDoubts     = 16 // of one worker; the one with the oldest failure gives way
-	maxAsideWorks = 32 // works for which workers are set aside or rest at the same time
+	maxAsideWorks = 32 // works for which workers are set aside or cool down at the same time
 )
 
 // The grades of marks.
@@ -45,9 +45,9 @@ const (
 	suspectMark
 	unfitMark
 	asideMark
-	restMark   // see worker_streak.go
-	nearMark   // a worker of the same machine has the mark pending, see worker_host.go
-	markGrades = 8
+	cooldownMark // see worker_streak.go
+	nearMark     // a worker of the same machine has the mark pending, see worker_host.go
+	markGrades   = 8
 )
 
 // workID is a hash that is equal for tasks that are expected to fail on the same workers, see TaskRecord.work.
@@ -116,7 +116,7 @@ func (d *doubt) counts(f failedOn) bool {
 	return f.worker == d.worker.ID && !f.unfit && d.pending > 0 && d.since != 0 && f.at >= d.since
 }
 
-// asideWork is a work whose tasks avoid the marks aside and rest. Each change of that moves all live tasks of the work,
+// asideWork is a work whose tasks avoid the marks aside and cooldown. Each change of that moves all live tasks of the work,
 // so it outlasts the marks.
 type asideWork struct {
 	work  workID
@@ -132,7 +132,7 @@ type workerHealth struct {
 	reviews    heap.Heap[*doubt]
 	asideWorks []asideWork
 	streaks    map[*Worker][]*streak // the oldest failure first
-	rests      heap.Heap[*streak]    // those whose phase has an end
+	cooldowns  heap.Heap[*streak]    // those whose phase has an end
 	machines   machines
 
 	// Changes that followHealth must apply.
@@ -259,7 +259,7 @@ func (h *workerHealth) setAside(d *doubt, now int64) {
 	h.reviewAfter(d, now, pause)
 }
 
-// listAside keeps a work among the asideWorks at least until a time. It returns false if these have no room.
+// listAside keeps a work among the asideWorks at least until a time. It returns false if these have no space.
 func (h *workerHealth) listAside(work workID, until int64) bool {
 	i := slices.IndexFunc(h.asideWorks, func(a asideWork) bool { return a.work == work })
 	if i < 0 {
@@ -389,8 +389,8 @@ func (h *workerHealth) markWorker(w *Worker) {
 		marks = d.appendMarks(marks)
 	}
 	for _, x := range h.streaks[w] {
-		if x.phase == resting || x.phase == probed {
-			marks = append(marks, x.work.mark(restMark))
+		if x.phase == cooling || x.phase == probed {
+			marks = append(marks, x.work.mark(cooldownMark))
 		}
 	}
 	if h.placement.SetMarks(&w.place, marks) {

@@ -102,12 +102,12 @@ func (h *workerHealth) loadStreaks(b []byte, workers *workerList) error {
 		return wire.ErrCorrupt
 	}
 	for range r.Count() {
-		x := &streak{worker: w, work: workID(r.Uint()), job: r.String(), failures: uint32(r.Uint()), long: r.Bool(), proven: r.Bool(), phase: restPhase(r.Byte())}
+		x := &streak{worker: w, work: workID(r.Uint()), job: r.String(), failures: uint32(r.Uint()), long: r.Bool(), proven: r.Bool(), phase: streakPhase(r.Byte())}
 		for _, t := range x.times() {
 			*t = r.Int()
 		}
 		h.streaks[w] = append(h.streaks[w], x)
-		heap.Update(&h.rests, x, x.until != 0)
+		heap.Update(&h.cooldowns, x, x.until != 0)
 	}
 	h.mark(w)
 	return r.Done()

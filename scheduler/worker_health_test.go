@@ -14,7 +14,7 @@ import (
 func avoids(s *State, w *Worker, t *TaskRecord) bool {
 	left := slices.DeleteFunc(slices.Clone(s.workers.list), func(o *Worker) bool {
 		lacks := slices.ContainsFunc(s.access.tokens.needsOf(t), func(need string) bool { return !slices.Contains(o.place.Has, need) })
-		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().request().Amounts)
+		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().forPlacement().Amounts)
 		return !suits || o.Drain || (o.Slots == 0 && !o.Silent())
 	})
 	for _, rule := range s.health.avoided(t) {
@@ -25,7 +25,7 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 			}
 			for _, x := range s.health.streaks[o] {
 				if x.until != 0 {
-					marks = append(marks, x.work.mark(restMark))
+					marks = append(marks, x.work.mark(cooldownMark))
 				}
 			}
 			return slices.Contains(marks, rule.Mark) && (rule.Worker == "" || rule.Worker == o.ID)

@@ -98,7 +98,7 @@ func TestHealthyWorkerBesideBrokenOnes(t *testing.T) {
 	}
 }
 
-func TestNewWorkerOfBrokenMachineRestsSoon(t *testing.T) {
+func TestNewWorkerOfBrokenMachineCoolsDownSoon(t *testing.T) {
 	for level, want := range map[uint64]bool{SickMachines - 1: false, SickMachines: true} {
 		f := newSickFarm(t, level)
 		f.addMachine(1, 2, 1, Failure)

@@ -88,7 +88,7 @@ func (s *State) correctEnd(c *Return) {
 	}
 	for _, a := range c.Attempts {
 		if t := s.attemptOn(w, a); t != nil {
-			d := t.Requirements().request().Duration
+			d := t.Requirements().forPlacement().Duration
 			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
 				s.workers.setOffer(w, Offer{w.Offer.Amounts, s.Clock + d})
 			}
@@ -100,7 +100,7 @@ func (s *State) correctEnd(c *Return) {
 
 // addBusy adds a running task to placement.Worker.Busy.
 func (w *Worker) addBusy(t *TaskRecord) {
-	if !t.placing.Pool().IsOrdinary() { // no request waits for it
+	if !t.placing.Pool().IsOrdinary() { // no requirement waits for it
 		return
 	}
 	busy, end := &w.place.Busy, t.expectedEnd()

@@ -16,7 +16,7 @@ import (
 //   - Its task has ended, even if a Retry has followed.
 //   - One of its namespaces has changed, or another task is ahead of it in a line. A cell can follow the attempt that it has
 //     followed before, but a transaction must be the first of its series.
-//   - Its queue or key has no room for one more running attempt.
+//   - Its queue or key has no capacity for one more running attempt.
 //   - The worker may no longer have the task, or has got other tasks since the loss, which may use its resources.
 
 // resumable describes the last attempt of a queued task, which has ended only because its worker was lost.

@@ -9,23 +9,23 @@ import (
 
 // Without retries no task runs on two workers, so nothing confirms a doubt (see worker_health.go). From the level
 // RestingWorkers on, the state therefore also counts the streak of a worker: the inputs of a job that have failed there
-// in a row. After a long streak the worker rests, if another worker has no such streak and can do the job:
+// in a row. After a long streak the worker cools down, if another worker has no such streak and can do the job:
 //
 //	             long streak            the pause is over          it gets one task
-//	counting ──────────────▶ resting ───────────────────▶ ready ──────────────────▶ probed
+//	counting ──────────────▶ cooling ───────────────────▶ ready ──────────────────▶ probed
 //	    ▲                       ▲        the probe fails, and the pause grows         │
 //	    │                       └─────────────────────────────────────────────────────┤
 //	    └──────────────────── the probe outlives the failures ────────────────────────┘
 //
-// The tasks of the job avoid a worker while it is resting or probed. Any success on the worker ends its streak, and so
-// does the end of the job or of the worker. A rest only steers first attempts, so it repeats nothing.
+// The tasks of the job avoid a worker while it is cooling or probed. Any success on the worker ends its streak, and so
+// does the end of the job or of the worker. A cooldown only steers first attempts, so it repeats nothing.
 //
-// The inputs can be bad instead of the worker. So the first pause is short, and all rests of a job end when no worker is
+// The inputs can be bad instead of the worker. So the first pause is short, and all cooldowns of a job end when no worker is
 // left that does better.
 
 const (
-	firstRest  = 3 * second
-	restGrowth = 10 // from one pause to the next, up to longestPause
+	firstCooldown  = 3 * second
+	cooldownGrowth = 10 // from one pause to the next, up to longestPause
 
 	// An attempt has outlived the failures of a streak after outliveFactor times the longest of them, plus outliveMargin.
 	outliveFactor = 2
@@ -34,12 +34,12 @@ const (
 	maxStreaks = 16 // of one worker; the one with the oldest failure gives way
 )
 
-// restPhase is the state of a streak in the diagram above.
-type restPhase uint8
+// streakPhase is the state of a streak in the diagram above.
+type streakPhase uint8
 
 const (
-	counting restPhase = iota
-	resting
+	counting streakPhase = iota
+	cooling
 	ready
 	probed
 )
@@ -51,14 +51,14 @@ type streak struct {
 	job    string
 
 	failures uint32
-	long     bool  // there are enough failures for a rest
+	long     bool  // there are enough failures for a cooldown
 	proven   bool  // the worker has had results in the job before
 	failedAt int64 // time of the last failure
 	longest  int64 // duration of the longest failed attempt
 
-	phase restPhase
-	pause int64 // length of the last rest
-	until int64 // end of the phase resting or probed; 0 in the others
+	phase streakPhase
+	pause int64 // length of the last cooldown
+	until int64 // end of the phase cooling or probed; 0 in the others
 
 	heapIndex heap.Position
 }
@@ -119,7 +119,7 @@ func (s *State) followStreak(t *TaskRecord, c *Complete) {
 	}
 }
 
-// extendStreak counts the failure of a running task, and decides whether its worker rests.
+// extendStreak counts the failure of a running task, and decides whether its worker cools down.
 func (s *State) extendStreak(j *Job, t *TaskRecord, took int64) {
 	h, w := &s.health, s.workers.get(t.Worker)
 	x := h.openStreak(w, t)
@@ -135,13 +135,13 @@ func (s *State) extendStreak(j *Job, t *TaskRecord, took int64) {
 	switch {
 	case !x.long:
 	case !s.hasBetterWorker(j, t):
-		h.endRests(s.workers.list, x.work, func(*streak) bool { return true })
+		h.endCooldowns(s.workers.list, x.work, func(*streak) bool { return true })
 	case x.proven && h.failsOnOtherProven(s.workers.list, x):
-		h.endRests(s.workers.list, x.work, func(o *streak) bool { return o.proven })
+		h.endCooldowns(s.workers.list, x.work, func(o *streak) bool { return o.proven })
 	case x.phase == counting:
-		h.rest(x, firstRest, s.Clock)
+		h.beginCooldown(x, firstCooldown, s.Clock)
 	case x.phase == probed:
-		h.rest(x, min(x.pause*restGrowth, longestPause), s.Clock)
+		h.beginCooldown(x, min(x.pause*cooldownGrowth, longestPause), s.Clock)
 	}
 	h.streaksChanged(w)
 }
@@ -154,7 +154,7 @@ func (h *workerHealth) openStreak(w *Worker, t *TaskRecord) *streak {
 	}
 	list := slices.DeleteFunc(h.streaks[w], func(o *streak) bool { return o == x })
 	if len(list) == maxStreaks {
-		heap.Remove(&h.rests, list[0])
+		heap.Remove(&h.cooldowns, list[0])
 		list = slices.Delete(list, 0, 1)
 	}
 	h.streaks[w] = append(list, x)
@@ -187,23 +187,23 @@ func (h *workerHealth) failsOnOtherProven(workers []*Worker, x *streak) bool {
 	})
 }
 
-// rest begins a pause.
-func (h *workerHealth) rest(x *streak, pause, now int64) {
+// beginCooldown begins a pause.
+func (h *workerHealth) beginCooldown(x *streak, pause, now int64) {
 	x.pause = pause
-	h.enter(x, resting, now+pause)
+	h.enter(x, cooling, now+pause)
 }
 
-// enter begins a phase. until is its end, or 0. No worker rests if too many works have workers that their tasks avoid.
-func (h *workerHealth) enter(x *streak, phase restPhase, until int64) {
+// enter begins a phase. until is its end, or 0. No worker cools down if too many works have workers that their tasks avoid.
+func (h *workerHealth) enter(x *streak, phase streakPhase, until int64) {
 	if until != 0 && !h.listAside(x.work, until+longestPause) {
 		phase, until = counting, 0
 	}
 	x.phase, x.until = phase, until
-	heap.Update(&h.rests, x, until != 0)
+	heap.Update(&h.cooldowns, x, until != 0)
 }
 
-// endRests gives the tasks of a work to all workers again whose streaks match.
-func (h *workerHealth) endRests(workers []*Worker, work workID, matches func(*streak) bool) {
+// endCooldowns gives the tasks of a work to all workers again whose streaks match.
+func (h *workerHealth) endCooldowns(workers []*Worker, work workID, matches func(*streak) bool) {
 	for _, w := range workers {
 		if x := h.streakOf(w, work); x != nil && x.phase != counting && matches(x) {
 			h.enter(x, counting, 0)
@@ -212,8 +212,8 @@ func (h *workerHealth) endRests(workers []*Worker, work workID, matches func(*st
 	}
 }
 
-// noteProbe follows the start of an attempt. A worker whose pause is over gets only this one.
-func (h *workerHealth) noteProbe(t *TaskRecord, w *Worker, now int64) {
+// recordProbe follows the start of an attempt. A worker whose pause is over gets only this one.
+func (h *workerHealth) recordProbe(t *TaskRecord, w *Worker, now int64) {
 	if len(h.streaks[w]) == 0 {
 		return
 	}
@@ -223,10 +223,10 @@ func (h *workerHealth) noteProbe(t *TaskRecord, w *Worker, now int64) {
 	}
 }
 
-// reviewRests ends the phases whose time is over.
-func (h *workerHealth) reviewRests(now int64) {
-	for len(h.rests) > 0 && h.rests[0].until <= now {
-		x := h.rests[0]
+// reviewCooldowns ends the phases whose time is over.
+func (h *workerHealth) reviewCooldowns(now int64) {
+	for len(h.cooldowns) > 0 && h.cooldowns[0].until <= now {
+		x := h.cooldowns[0]
 		if x.phase == probed && x.hasSurvivor(now) {
 			h.endStreak(x)
 			continue
@@ -250,7 +250,7 @@ func (h *workerHealth) endStreaks(w *Worker, matches func(*streak) bool) {
 	}
 	for _, x := range h.streaks[w] {
 		if matches(x) {
-			heap.Remove(&h.rests, x)
+			heap.Remove(&h.cooldowns, x)
 		}
 	}
 	h.streaks[w] = slices.DeleteFunc(h.streaks[w], matches)
@@ -277,7 +277,7 @@ func (h *workerHealth) streaksChanged(w *Worker) {
 }
 
 // isUntriedAdvance reports whether a worker would get a task in advance, although it has no result in the task's job. If the
-// worker is broken, it would fail all such tasks before a rest could begin. Cells need nothing of their machine.
+// worker is broken, it would fail all such tasks before a cooldown could begin. Cells need nothing of their machine.
 func (s *State) isUntriedAdvance(t *TaskRecord, w *Worker) bool {
 	if w.place.Load() < int(w.Slots) || w.ahead() == 0 || t.Home() != "" || !leadsToMachineCode(t.Options) {
 		return false

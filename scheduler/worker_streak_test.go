@@ -174,7 +174,7 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 		if got := f.state.Job("job").Tallies; !reflect.DeepEqual(got, want) {
 			t.Errorf("seed %d: the tallies are %v, want %v", seed, got, want)
 		}
-		if len(f.state.health.streaks) > 0 || len(f.state.health.rests) > 0 {
+		if len(f.state.health.streaks) > 0 || len(f.state.health.cooldowns) > 0 {
 			t.Errorf("seed %d: streaks have outlasted their job", seed)
 		}
 	}
@@ -196,7 +196,7 @@ func TestBrokenWorkerEatsJobBelowItsLevel(t *testing.T) {
 	}
 }
 
-func TestWorkerThatBreaksLaterRests(t *testing.T) {
+func TestWorkerThatBreaksLaterCoolsDown(t *testing.T) {
 	f := newTimedFarm(t, NewestLevel, 2, 2, 2)
 	f.breaks(10*second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock > 30*second })
 	took := f.run(200)
@@ -214,7 +214,7 @@ func TestRepairedWorkerReturns(t *testing.T) {
 	}
 }
 
-// Rests do not slow a job down if no worker does better.
+// Cooldowns do not slow a job down if no worker does better.
 func TestFailingJobEndsPromptly(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots  []uint32

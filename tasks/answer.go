@@ -114,13 +114,13 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 	return nil
 }
 
-// noteDetached says in a request that does not wait whether an interface of farm will wait for the task.
-func noteDetached(ctx context.Context, msg *api.Submit) {
+// markDetached says in a request that does not wait whether an interface of farm will wait for the task.
+func markDetached(ctx context.Context, msg *api.Submit) {
 	msg.Awaited, msg.ReportsWaits = awaited.In(ctx), true
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
 }
 
-// hearTimeout limits the time for which noteHeard delays a result.
+// hearTimeout limits the time for which reportHeard delays a result.
 const hearTimeout = 5 * time.Second
 
 // needsHearing reports whether the farm takes a failure for unheard until a client says otherwise. One
@@ -130,8 +130,8 @@ func needsHearing(t *api.Task) bool {
 	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()
 }
 
-// noteHeard tells the farm that this client has got a failure which the farm takes for unheard.
-func (c *Client) noteHeard(ctx context.Context, t *api.Task) {
+// reportHeard tells the farm that this client has got a failure which the farm takes for unheard.
+func (c *Client) reportHeard(ctx context.Context, t *api.Task) {
 	if !needsHearing(t) {
 		return
 	}

@@ -199,7 +199,7 @@ func (c *Client) runAttachedAsync(ctx context.Context, t *Task, msg *api.Submit,
 	go func() {
 		r, err := c.doProgram(ctx, t.Program.cargo(), a, msg, conn.SubmitCall(ctx, msg))
 		if err == nil {
-			err = checkKeyHolder(msg, r.GetTask())
+			err = checkKeyOwner(msg, r.GetTask())
 		}
 		if err != nil {
 			done(nil, fmt.Errorf("run %s: %w", msg.Id, err))

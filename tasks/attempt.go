@@ -103,8 +103,8 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
 // submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
-// that ID in Info.DuplicateSubtasks of this task. If the holder has another handler, Info.Causes says so too; at feature
-// level 6 this task fails instead. If this task is the holder, the key passes to t. t.Job is empty or this task's job.
+// that ID in Info.DuplicateSubtasks of this task. If the owner has another handler, Info.Causes says so too; at feature
+// level 6 this task fails instead. If this task is the owner, the key passes to t. t.Job is empty or this task's job.
 // t can call a deployed method, but cannot have a Program or a Command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
@@ -241,9 +241,9 @@ func (a *Attempt) Write(p []byte) (int, error) {
 	}
 	a.Beat()
 	l.mu.Lock()
-	room := maxKeptOutput - l.output.Len()
-	l.output.Write(p[:min(room, len(p))])
-	l.truncated = l.truncated || len(p) > room
+	remaining := maxKeptOutput - l.output.Len()
+	l.output.Write(p[:min(remaining, len(p))])
+	l.truncated = l.truncated || len(p) > remaining
 	at := l.printedBytes
 	l.printedBytes += uint64(len(p))
 	l.mu.Unlock()

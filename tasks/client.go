@@ -47,7 +47,7 @@ type Client struct {
 	conn *conn.Conn
 	farm record.Farm // has the same connection
 
-	stepRoom *semaphore.Weighted // see maxWaitingBytes
+	stepCredit *semaphore.Weighted // see maxWaitingBytes
 }
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one
@@ -84,7 +84,7 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 		return nil, err
 	}
 	farm := record.Farm{Conn: opened, Cargo: cargo.NewCarrier(opened, NewID())}
-	return &Client{conn: opened, farm: farm, stepRoom: semaphore.NewWeighted(maxWaitingBytes)}, nil
+	return &Client{conn: opened, farm: farm, stepCredit: semaphore.NewWeighted(maxWaitingBytes)}, nil
 }
 
 // newDialer returns a dialer with the token of the options.
@@ -194,7 +194,7 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 	if err != nil {
 		return nil, nil, err
 	}
-	noteDetached(ctx, msg)
+	markDetached(ctx, msg)
 	msg.Linger = int64(awaited.Linger(ctx))
 	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
@@ -211,7 +211,7 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 	if answer.GetLingered() {
 		return &Submitted{ID: msg.Id, c: c, ended: answer}
 	}
-	if isDuplicate(msg, answer.GetId()) || holderIsGone(msg, answer) {
+	if isDuplicate(msg, answer.GetId()) || ownerIsGone(msg, answer) {
 		return &Submitted{ID: answer.GetId(), Duplicate: true, c: c}
 	}
 	if answer.GetSubmitted() != 0 { // the answer for a new task has no times
@@ -235,7 +235,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 		if err != nil {
 			return nil, fmt.Errorf("task %d: %w", i, err)
 		}
-		noteDetached(ctx, msg)
+		markDetached(ctx, msg)
 		calls[i] = conn.SubmitCall(ctx, msg)
 	}
 	out := make([]*Submitted, len(list))
@@ -264,7 +264,7 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 		go awaited.Leave(ctx, msg.Id, t.Call, c.Detach)
 	}
 	if err == nil {
-		err = checkKeyHolder(msg, r.GetTask())
+		err = checkKeyOwner(msg, r.GetTask())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
@@ -289,7 +289,7 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 	}
 	_, err = c.conn.Start(ctx, conn.SubmitCall(ctx, msg), true, func(r *api.Reply, err error) {
 		if err == nil {
-			err = checkKeyHolder(msg, r.GetTask())
+			err = checkKeyOwner(msg, r.GetTask())
 		}
 		if err != nil {
 			done(nil, fmt.Errorf("run %s: %w", msg.Id, err))
@@ -323,7 +323,7 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 	if err := c.farm.Complete(ctx, t); err != nil {
 		return nil, err
 	}
-	c.noteHeard(ctx, t) // an earlier submission can have created the task
+	c.reportHeard(ctx, t) // an earlier submission can have created the task
 	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()
@@ -336,7 +336,7 @@ func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.noteHeard(ctx, t)
+	c.reportHeard(ctx, t)
 	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()

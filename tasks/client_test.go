@@ -645,14 +645,14 @@ func BenchmarkRun(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer c.Close()
-			room := make(chan struct{}, flight)
+			inFlight := make(chan struct{}, flight)
 			b.ReportAllocs()
 			for b.Loop() {
-				room <- struct{}{}
-				c.RunAsync(context.Background(), Task{Source: "1"}, func(*Info, error) { <-room })
+				inFlight <- struct{}{}
+				c.RunAsync(context.Background(), Task{Source: "1"}, func(*Info, error) { <-inFlight })
 			}
 			for range flight {
-				room <- struct{}{}
+				inFlight <- struct{}{}
 			}
 		})
 	}

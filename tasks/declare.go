@@ -115,7 +115,7 @@ func (h Handler[In, Out]) Submit(ctx context.Context, c *Client, in In) (*Submit
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeyHolder(msg, answer); err != nil {
+	if err := checkKeyOwner(msg, answer); err != nil {
 		return nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	return submitted(c, msg, answer), nil
@@ -130,7 +130,7 @@ func (h Handler[In, Out]) Call(ctx context.Context, c *Client, in In) (out Out, 
 	t := h.Task(in)
 	info, err := c.Run(ctx, t)
 	if info != nil && info.Duplicate {
-		if err := c.checkInputOfHolder(ctx, &t, info.ID); err != nil {
+		if err := c.checkInputOfOwner(ctx, &t, info.ID); err != nil {
 			return out, err
 		}
 	}

@@ -171,7 +171,7 @@ func TestDuplicateSubtasks(t *testing.T) {
 			t.Errorf("%+v, %v; want %v", i, err, want)
 		}
 
-		// Nothing waits for the holder, which has no worker.
+		// Nothing waits for the owner, which has no worker.
 		if _, err := parent.With(tasks.Task{Unique: tasks.Unique{Key: "held"}}).Call(ctx, c, 0); !errors.Is(err, tasks.ErrConflict) {
 			t.Errorf("a call with the key of another handler: %v", err)
 		}
@@ -225,7 +225,7 @@ func TestCutOffWorkerLogs(t *testing.T) {
 	})
 }
 
-// A submission that creates no task is a duplicate, also if the expired holder of its key had the same ID.
+// A submission that creates no task is a duplicate, also if the expired owner of its key had the same ID.
 func TestKeyOutlastsItsTask(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour

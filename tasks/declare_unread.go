@@ -71,8 +71,8 @@ type reading struct {
 // readsAny reports whether a variable of a type gets any part of decoded JSON.
 func (r *reading) readsAny(t reflect.Type, tree any) bool {
 	object, _ := tree.(map[string]any)
-	members, _ := tree.([]any)
-	if len(object)+len(members) == 0 || t.Kind() == reflect.Interface || readsItself(t) {
+	elements, _ := tree.([]any)
+	if len(object)+len(elements) == 0 || t.Kind() == reflect.Interface || readsItself(t) {
 		return true
 	}
 	switch t.Kind() {
@@ -81,9 +81,9 @@ func (r *reading) readsAny(t reflect.Type, tree any) bool {
 	case reflect.Struct:
 		return r.readsField(t, object)
 	}
-	members = slices.AppendSeq(members, maps.Values(object))
-	isRead := func(member any) bool { return member != nil && r.readsAny(t.Elem(), member) }
-	return slices.ContainsFunc(members, isRead)
+	elements = slices.AppendSeq(elements, maps.Values(object))
+	isRead := func(element any) bool { return element != nil && r.readsAny(t.Elem(), element) }
+	return slices.ContainsFunc(elements, isRead)
 }
 
 func (r *reading) readsField(t reflect.Type, object map[string]any) bool {

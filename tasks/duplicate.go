@@ -15,32 +15,32 @@ func isDuplicate(msg *api.Submit, answerID string) bool {
 	return msg.Unique != nil && answerID != msg.Id
 }
 
-// holderIsGone reports whether the farm has answered a submission with only the ID of the task that holds its unique
+// ownerIsGone reports whether the farm has answered a submission with only the ID of the task that holds its unique
 // key. A task can hold a key for longer than the farm keeps it, and can have had the ID of the submission.
-func holderIsGone(msg *api.Submit, answer *api.Task) bool {
+func ownerIsGone(msg *api.Submit, answer *api.Task) bool {
 	return msg.Unique != nil && answer.GetState() == ""
 }
 
-// checkKeyHolder returns ErrConflict if the farm has answered a submission with a task of another handler.
-func checkKeyHolder(msg *api.Submit, answer *api.Task) error {
-	if !isDuplicate(msg, answer.GetId()) || holderIsGone(msg, answer) {
+// checkKeyOwner returns ErrConflict if the farm has answered a submission with a task of another handler.
+func checkKeyOwner(msg *api.Submit, answer *api.Task) error {
+	if !isDuplicate(msg, answer.GetId()) || ownerIsGone(msg, answer) {
 		return nil
 	}
-	if text := kinds.OtherHolder(msg.Unique.Key, msg.Work.GetHandler(), answer.GetId(), kinds.HandlerIn(answer.GetNeeds())); text != "" {
+	if text := kinds.OtherOwner(msg.Unique.Key, msg.Work.GetHandler(), answer.GetId(), kinds.HandlerIn(answer.GetNeeds())); text != "" {
 		return fmt.Errorf("%w: %s", ErrConflict, text)
 	}
 	return nil
 }
 
-// checkInputOfHolder returns ErrConflict if the task that holds the unique key of t has another input than t.
-func (c *Client) checkInputOfHolder(ctx context.Context, t *Task, holder string) error {
-	in, err := c.TaskInput(ctx, holder)
+// checkInputOfOwner returns ErrConflict if the task that holds the unique key of t has another input than t.
+func (c *Client) checkInputOfOwner(ctx context.Context, t *Task, owner string) error {
+	in, err := c.TaskInput(ctx, owner)
 	if err != nil {
 		return err
 	}
 	if !sameJSON(in.Input, t.Input) {
 		return fmt.Errorf("%w: task %s holds the unique key %q, and has another input; to accept its result, use Submit and Result",
-			ErrConflict, holder, t.Unique.Key)
+			ErrConflict, owner, t.Unique.Key)
 	}
 	return nil
 }

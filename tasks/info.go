@@ -737,7 +737,7 @@ func newStatus(s *api.Status) *Status {
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
 			ClockAhead: time.Duration(n.ClockAhead)})
 	}
-	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), cargo.FileRoom(s)
+	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), cargo.FileSpace(s)
 	out.Retention = newRetention(s.GetRetention())
 	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
 	for _, q := range s.GetQueues() {

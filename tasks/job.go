@@ -70,7 +70,7 @@ func jobOrError(j record.Job, err error) (*Job, error) {
 
 // MapOptions returns the options of the map with an ID, in the form of Info.Options. Each task of a
 // job has its own options, and these are the ones of its first task, with the limits that retries of the
-// job have changed since. MapOptions returns nil if the job is no map, if farm no longer keeps that task,
+// job have changed since. MapOptions returns nil if the job is not a map, if farm no longer keeps that task,
 // or if the token cannot read it.
 //
 // It serves farm's own tools, and other programs do not need it.

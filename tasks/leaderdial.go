@@ -43,14 +43,14 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	context.AfterFunc(ctx, func() { client.Close() })
 	g, err := api.NewWorkersClient(client).Attach(d.conn.WithCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
-		d.noteFailure(addr)
+		d.recordFailure(addr)
 		return nil, err
 	}
 	return &leaderStream{Workers_AttachClient: g, Probe: slowlink.NewProbe(g.Context()), d: d, addr: addr}, nil
 }
 
-// noteFailure records that a stream has failed without an answer of a node.
-func (d *leaderDialer) noteFailure(addr string) {
+// recordFailure records that a stream has failed without an answer of a node.
+func (d *leaderDialer) recordFailure(addr string) {
 	d.failed = true
 	d.relay.Failed(addr)
 }
@@ -99,7 +99,7 @@ func (s *leaderStream) Recv() (*api.ToWorker, error) {
 		s.d.next = where[0]
 		s.d.relay.Named(s.addr, where[0])
 	} else if !s.welcomed {
-		s.d.noteFailure(s.addr)
+		s.d.recordFailure(s.addr)
 	}
 	return nil, err
 }

@@ -210,8 +210,8 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 // loop outlives its client, so a killed command without an ID would otherwise run twice at once when
 // the user repeats it. A restarted script can still pass its earlier loops, which run nothing.
 func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) error {
-	m, err := v.Messages(ctx)
-	if err != nil || len(m.Loops) == 0 || slices.Contains(m.Loops, id) {
+	p, err := v.Messages(ctx)
+	if err != nil || len(p.Loops) == 0 || slices.Contains(p.Loops, id) {
 		return err
 	}
 	x, err := v.c.findStep(ctx, id, false)
@@ -220,7 +220,7 @@ func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) e
 	}
 	const text = `%w: loop %s is in the middle of a round in these namespaces: to return to it, repeat its command with --id %[2]s; ` +
 		`to give it up, use "farm task cancel %[2]s" and then "farm task remove %[2]s"`
-	return fmt.Errorf(text, ErrConflict, m.Loops[0])
+	return fmt.Errorf(text, ErrConflict, p.Loops[0])
 }
 
 func loopNotices(x *api.Step) (list []string) {
@@ -248,10 +248,10 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 
 // deliverRound passes on the cells of the last round of a loop that has succeeded, or its failed cells.
 func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(string, *Info, error)) (err error) {
-	var members []*member
+	var parts []*stepPart
 	for i, id := range x.Tasks {
 		if State(x.State) == Succeeded || slices.ContainsFunc(x.Failed, func(t *api.Task) bool { return t.Id == id }) {
-			members = append(members, &member{namespace: x.Namespaces[i], id: id})
+			parts = append(parts, &stepPart{namespace: x.Namespaces[i], id: id})
 		}
 	}
 	s := &step{c: c}
@@ -263,9 +263,9 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, result func(stri
 			err = readErr
 		}
 	}
-	s.collect(members, func(m *member) {
-		m.info, m.err = c.Get(ctx, m.id)
-		m.decided = true
+	s.collect(parts, func(p *stepPart) {
+		p.info, p.err = c.Get(ctx, p.id)
+		p.decided = true
 	})
 	return err
 }

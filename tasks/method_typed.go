@@ -113,7 +113,7 @@ func (m MethodCall[Out]) Call(ctx context.Context, c *Client) (out Out, err erro
 func (c *Client) callMethod(ctx context.Context, t Task, out any) error {
 	info, err := c.Run(ctx, t)
 	if info != nil && info.Duplicate {
-		if err := c.checkCallOfHolder(ctx, &t, info); err != nil {
+		if err := c.checkCallOfOwner(ctx, &t, info); err != nil {
 			return err
 		}
 	}
@@ -135,19 +135,19 @@ func decodeMethodResult(info *Info, method string, out any) error {
 	return nil
 }
 
-// checkCallOfHolder returns ErrConflict unless the task that holds the unique key of t makes the same call.
-func (c *Client) checkCallOfHolder(ctx context.Context, t *Task, holder *Info) error {
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: holder.ID}}})
+// checkCallOfOwner returns ErrConflict unless the task that holds the unique key of t makes the same call.
+func (c *Client) checkCallOfOwner(ctx context.Context, t *Task, owner *Info) error {
+	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}})
 	if err != nil {
-		return fmt.Errorf("input of task %s: %w", holder.ID, err)
+		return fmt.Errorf("input of task %s: %w", owner.ID, err)
 	}
 	w := r.GetWork().GetWork()
-	sameMethod := holder.Namespace == t.Namespace && w.GetCall() == t.Call && w.GetIsMessage()
+	sameMethod := owner.Namespace == t.Namespace && w.GetCall() == t.Call && w.GetIsMessage()
 	areSmall := r.GetWork().GetAttached().GetInput() == nil && t.arguments.large == nil // the farm shows only the size of others
 	sameArguments := areSmall && slices.EqualFunc(w.GetEncoded(), t.arguments.plain, bytes.Equal)
 	if !sameMethod || !sameArguments {
 		return fmt.Errorf("%w: task %s holds the unique key %q, and may make another call; to accept its result, use Submit and Result",
-			ErrConflict, holder.ID, t.Unique.Key)
+			ErrConflict, owner.ID, t.Unique.Key)
 	}
 	return nil
 }
@@ -224,7 +224,7 @@ func methodName(function reflect.Value) (string, error) {
 		}
 		return name, nil
 	}
-	return "of " + receiver.String(), fmt.Errorf("the function is no exported method: write an expression such as (*%v).Name, and no closure", receiver)
+	return "of " + receiver.String(), fmt.Errorf("the function is not an exported method: write an expression such as (*%v).Name, and no closure", receiver)
 }
 
 // isGenerated reports whether the compiler has written a method, which it does for the methods of embedded fields.

@@ -61,8 +61,8 @@ func TestDeclarationRefusesUncheckedMethods(t *testing.T) {
 		declare func()
 	}{
 		"closure":         {"no closure", func() { Method0[car, struct{}](func(c *car) { c.Stop() }, none) }},
-		"nil":             {"no exported method", func() { Method0[car, struct{}]((func(*car))(nil), none) }},
-		"unexported":      {"no exported method", func() { Method0[car, struct{}]((*car).honk, none) }},
+		"nil":             {"not an exported method", func() { Method0[car, struct{}]((func(*car))(nil), none) }},
+		"unexported":      {"not an exported method", func() { Method0[car, struct{}]((*car).honk, none) }},
 		"promoted":        {"car.Start: car gets it from an embedded field", func() { Method0[car, struct{}]((*car).Start, none) }},
 		"promoted value":  {"car.Turns: car gets it from an embedded field", func() { Method0[car, int]((*car).Turns, none) }},
 		"generic":         {"without type parameters", func() { Method0[garage[int], struct{}]((*garage[int]).Open, none) }},

@@ -40,7 +40,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 }
 
 // Drop removes a failed or cancelled task before its retention period is over. It also removes a succeeded
-// task that has kept files, once its job has ended, which makes room for other files. Dropping a task that
+// task that has kept files, once its job has ended, which makes space for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForRemark(ctx, id)

@@ -7,8 +7,8 @@ import (
 	"farm/tasks/internal/timeskip"
 )
 
-// AtRest implements timeskip.Worker.
-func (r *runner) AtRest(farm timeskip.View) bool {
+// IsQuiescent implements timeskip.Worker.
+func (r *runner) IsQuiescent(farm timeskip.View) bool {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	running := 0

@@ -169,17 +169,17 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 			changed, err = v.eachUnchanged(ctx, fn)
 			outdated = func() bool { return changed }
 		case !outdated():
-			room := semaphore.NewWeighted(viewReadBytes)
+			credit := semaphore.NewWeighted(viewReadBytes)
 			err = v.each(func(i int, n *Namespace) error {
 				n.snapshot = s
 				if err != nil {
 					return fmt.Errorf("get %s in %s: %w", key, n.name, err)
 				}
 				size := int64(min(s.values[variableName{n.name, key}].GetVariable().GetParts().GetSize(), viewReadBytes/2))
-				if room.Acquire(ctx, size) != nil {
+				if credit.Acquire(ctx, size) != nil {
 					return conn.ContextError(ctx)
 				}
-				defer room.Release(size)
+				defer credit.Release(size)
 				return fn(i, n)
 			})
 		}

@@ -80,9 +80,9 @@ func failureOf(noun string, t *api.Task) *NamespaceError {
 
 // senders returns the IDs of the step's tasks that have succeeded. Only those have sent messages.
 func (s *step) senders() (ids []string) {
-	for _, m := range s.all {
-		if m.effect == tookEffect {
-			ids = append(ids, m.id)
+	for _, p := range s.all {
+		if p.outcome == partChanged {
+			ids = append(ids, p.id)
 		}
 	}
 	return ids

@@ -109,7 +109,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	switch {
 	case err != nil && !refusesRecord(err):
 		return err
-	case x == nil && len(s.members) == len(s.all):
+	case x == nil && len(s.parts) == len(s.all):
 		return s.openNamed(ctx, v, q)
 	case x == nil:
 		return s.beginUnrecorded(ctx, v)
@@ -193,11 +193,11 @@ func someNamespaces(x *api.Step, positions []uint32) string {
 
 // seal tells the farm if some cells will not come, because messages wait for them.
 func (s *step) seal(ctx context.Context) {
-	mayLackCell := func(m *member) bool {
-		_, hasEnded := errors.AsType[*TaskError](m.err)
-		return m.err != nil && !hasEnded && !errors.Is(m.err, ErrUnavailable)
+	mayLackCell := func(p *stepPart) bool {
+		_, hasEnded := errors.AsType[*TaskError](p.err)
+		return p.err != nil && !hasEnded && !errors.Is(p.err, ErrUnavailable)
 	}
-	if !s.isRecorded || !slices.ContainsFunc(s.members, mayLackCell) {
+	if !s.isRecorded || !slices.ContainsFunc(s.parts, mayLackCell) {
 		return
 	}
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
@@ -223,19 +223,19 @@ func (c *Client) findStep(ctx context.Context, id string, details bool) (x *api.
 }
 
 // checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It
-// also does if Resume leaves out a member whose task has not succeeded. With a short Keep, that task can have expired.
-func (s *step) checkEarlierTask(ctx context.Context, m *member) error {
-	isLeftOut := m.effect == tookEffect
-	t, err := s.c.findTask(ctx, m.id)
+// also does if Resume leaves out a part whose task has not succeeded. With a short Keep, that task can have expired.
+func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
+	isLeftOut := p.outcome == partChanged
+	t, err := s.c.findTask(ctx, p.id)
 	switch {
 	case err != nil:
 		return err
 	case t == nil && isLeftOut && !s.task.expiresEarly():
-		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, m.id)
+		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume)", ErrNotFound, p.id)
 	case t == nil:
-	case t.Namespace != m.namespace:
+	case t.Namespace != p.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
-			ErrConflict, wording.Existing("task", m.id, t.State), t.Namespace, wording.AnotherID)
+			ErrConflict, wording.Existing("task", p.id, t.State), t.Namespace, wording.AnotherID)
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	}

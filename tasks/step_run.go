@@ -24,50 +24,66 @@ const (
 	cancelTimePer = 2 * time.Millisecond // adds to cancelTime for each task
 )
 
-// step is one call of View.Step. Its submissions run ahead of its readers, and the readers ahead of the caller.
+// step is one call of View.Step. It runs one task in each namespace of a view, and gives the
+// results to the caller in the order of the namespaces.
+//
+// A view can have thousands of namespaces. Running their tasks one by one would leave the farm
+// idle, and fetching all results at once could exhaust the client's memory. So each part of the
+// step passes three stages, and each stage runs ahead of the next one:
+//
+//	submitAll  submits the task, and often gets the result with the answer (step_submit.go)
+//	collect    starts a reader, a goroutine that waits for the result if it is still missing
+//	deliver    passes the result to the caller, and forgets it
+//
+// Suppose that the task in the first namespace is slow. The results of the others then pile up in
+// the client. Beyond maxHeldBytes, collect starts no further reader until the caller has caught up.
+// The submissions continue meanwhile.
 type step struct {
 	c        *Client
 	task     Task
 	options  StepOptions
-	mayExist bool      // an earlier call can have submitted its tasks
-	all      []*member // one for each namespace of the view
-	members  []*member // those that take part in this call
+	mayExist bool        // an earlier call can have submitted its tasks
+	all      []*stepPart // one for each namespace of the view
+	parts    []*stepPart // the same, without those that StepOptions.Resume leaves out
 
 	isRecorded bool     // the farm has a record of the step, or is asked for one
 	isRepeated bool     // cells have succeeded in an earlier call
-	opening    *opening // nil unless the cells can overtake that request
+	opening    *opening // nil unless the cells are sent before the farm has confirmed the record
 	notices    []string
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
-	isSlow   atomic.Bool   // see takeRoom
+	isSlow   atomic.Bool   // see takeCredit
 
 	mu      sync.Mutex
-	drained sync.Cond // tells that held has fallen
+	drained sync.Cond // wakes awaitCaller when held changes
 	held    int       // bytes of the results that the caller has not received
-	ended   int
+	ended   int       // parts that StepOptions.Progress has counted
 }
 
-// member is the part of a step in one namespace.
-type member struct {
+// stepPart is the part of a step in one namespace.
+type stepPart struct {
 	namespace, id string
 	submitted     chan struct{} // closed when its submission has ended
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
 
-	// The two channels pass on the right to use these fields.
-	effect  effect
-	decided bool // info and err are its result
+	// These fields need no lock. The submission uses them until it closes submitted, then the
+	// reader until it closes read, and then the goroutine that has called collect.
+	outcome partOutcome
+	decided bool // info and err are its result, and not just the end of a context
 	info    *Info
 	err     error
 }
 
-// effect is what the client knows about the namespace of a member.
-type effect int
+// partOutcome is the client's knowledge of whether the step has changed a namespace. A user who is
+// wrongly told "unchanged" would apply the cell twice. So a part counts as unknown once its
+// submission may have reached the farm, until the client learns how the task has ended.
+type partOutcome int
 
 const (
-	noEffect effect = iota
-	unknownEffect
-	tookEffect
+	partUnchanged partOutcome = iota
+	partUnknown
+	partChanged
 )
 
 func newStep(v *View, t Task, o StepOptions) (*step, error) {
@@ -82,39 +98,40 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 		}
 	}
 	for i, name := range v.names {
-		m := &member{namespace: name, id: group.TaskID(s.task.ID, i), submitted: make(chan struct{})}
-		s.all = append(s.all, m)
+		p := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i), submitted: make(chan struct{})}
+		s.all = append(s.all, p)
 		if o.Resume != nil && !resumed[name] {
-			m.effect = tookEffect
+			p.outcome = partChanged
 			continue
 		}
-		s.members = append(s.members, m)
+		s.parts = append(s.parts, p)
 	}
-	if len(s.members) < len(resumed) {
+	if len(s.parts) < len(resumed) {
 		return nil, fmt.Errorf("%w: --resume (Resume) names a namespace outside the step", ErrInvalid)
 	}
 	return s, nil
 }
 
-// run gives each member a result, and passes that to the caller.
+// run submits the tasks, and delivers a result or an error for each part. If ctx ends first, the
+// submitted tasks continue in the farm, unless StepOptions.Cancel is set.
 func (s *step) run(ctx context.Context) {
 	s.progress(0, Messages{})
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go s.submitAll(work, stop)
-	rest := s.collect(s.members, func(m *member) {
-		<-m.submitted
-		if !m.decided && m.err == nil {
-			info, err := s.c.Wait(work, m.id)
-			s.note(work, m, info, err)
+	undelivered := s.collect(s.parts, func(p *stepPart) {
+		<-p.submitted
+		if !p.decided && p.err == nil {
+			info, err := s.c.Wait(work, p.id)
+			s.recordAnswer(work, p, info, err)
 			stopIfUnavailable(stop, err)
 		}
 	})
-	if len(rest) > 0 && s.options.Cancel && ctx.Err() != nil {
-		rest = s.cancel(ctx, rest)
+	if len(undelivered) > 0 && s.options.Cancel && ctx.Err() != nil {
+		undelivered = s.cancel(ctx, undelivered)
 	}
-	for _, m := range rest {
-		s.deliver(m)
+	for _, p := range undelivered {
+		s.deliver(p)
 	}
 }
 
@@ -133,39 +150,47 @@ func (s *step) readers() int {
 	return stepParallel
 }
 
-// collect calls read for several members at once, and delivers their results in order. It returns the members from the
-// first undecided one on.
-func (s *step) collect(members []*member, read func(*member)) (rest []*member) {
-	for _, m := range members {
-		m.read = make(chan struct{})
+// collect calls read for several parts at once, and delivers their results in order. It stops
+// delivering at the first undecided part, and returns that part and all later ones. If the user
+// interrupts a step in a, b and c while only b still runs, collect delivers a and returns b and c.
+// cancel cancels the tasks of the undecided parts after ctx has ended. A running task can succeed
+// in spite of that, so cancel then waits a limited time for the end of each task. It delivers and
+// returns parts as collect does.
+//
+// A task that the farm does not know has changed nothing. With a short Keep, however, it may have
+// succeeded and expired, so its outcome stays unknown.
+func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*stepPart) {
+	for _, p := range parts {
+		p.read = make(chan struct{})
 	}
 	go func() {
 		var readers errgroup.Group
 		readers.SetLimit(s.readers())
-		for _, m := range members {
+		for _, p := range parts {
 			s.awaitCaller()
 			readers.Go(func() error {
-				read(m)
-				s.hold(m.info.size())
-				close(m.read)
+				read(p)
+				s.hold(p.info.size())
+				close(p.read)
 				return nil
 			})
 		}
 	}()
-	for _, m := range members {
-		<-m.read
-		size := m.info.size()
-		if m.decided && len(rest) == 0 {
-			s.deliver(m)
+	for _, p := range parts {
+		<-p.read
+		size := p.info.size()
+		if p.decided && len(undelivered) == 0 {
+			s.deliver(p)
 		} else {
-			rest = append(rest, m)
+			undelivered = append(undelivered, p)
 		}
 		s.hold(-size)
 	}
-	return rest
+	return undelivered
 }
 
-// awaitCaller waits while too many results are held. Readers start in order, so the next result of the caller has its reader.
+// awaitCaller waits while the undelivered results exceed maxHeldBytes. This cannot deadlock:
+// readers start in order, so the result that the caller needs next already has its reader.
 func (s *step) awaitCaller() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,23 +218,26 @@ func (i *Info) size() int {
 	return n
 }
 
-// note stores the answer to a call for a member. A call that has only ended with its context decides nothing.
-func (s *step) note(ctx context.Context, m *member, info *Info, err error) {
-	m.info, m.err = info, err
+// recordAnswer stores the result of submitting or awaiting the task of a part. If the call has only
+// ended because ctx has, the task may still run, and the part stays undecided. In a step that the
+// user has named, even a task that this call has not sent can exist from an earlier call, so its
+// outcome is unknown.
+func (s *step) recordAnswer(ctx context.Context, p *stepPart, info *Info, err error) {
+	p.info, p.err = info, err
 	switch {
 	case info == nil && ctx.Err() != nil:
 		if s.mayExist {
-			m.effect = unknownEffect
+			p.outcome = partUnknown
 		}
 		return
 	case info == nil:
 	case info.State == Succeeded:
-		m.effect = tookEffect
+		p.outcome = partChanged
 	case info.State.Final():
-		m.effect = noEffect
+		p.outcome = partUnchanged
 	}
-	m.decided = true
-	m.mayBeLive.Store(false)
+	p.decided = true
+	p.mayBeLive.Store(false)
 	s.progress(1, Messages{})
 }
 
@@ -220,56 +248,56 @@ func (s *step) progress(ended int, messages Messages) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended += ended
-	s.options.Progress(s.ended, len(s.members), messages.Due, len(messages.Failed))
+	s.options.Progress(s.ended, len(s.parts), messages.Due, len(messages.Failed))
 }
 
-func (s *step) deliver(m *member) {
+func (s *step) deliver(p *stepPart) {
 	if s.options.Result != nil {
-		s.options.Result(m.namespace, m.info, m.err)
+		s.options.Result(p.namespace, p.info, p.err)
 	}
-	m.info = nil
+	p.info = nil
 }
 
-// cancel cancels the tasks of undecided members after the end of ctx. It delivers and returns members like collect.
-func (s *step) cancel(ctx context.Context, members []*member) (rest []*member) {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(members))*cancelTimePer)
+// cancel cancels the tasks of undecided parts after the end of ctx. It delivers and returns parts like collect.
+func (s *step) cancel(ctx context.Context, parts []*stepPart) (undelivered []*stepPart) {
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(parts))*cancelTimePer)
 	defer done()
 	var calls errgroup.Group
 	calls.SetLimit(stepParallel)
-	for _, m := range slices.Backward(members) { // or the later tasks would start in place of the cancelled ones
-		m.decided = m.decided || m.effect == noEffect
-		if m.decided {
+	for _, p := range slices.Backward(parts) { // in the other order, later tasks would take the freed slots
+		p.decided = p.decided || p.outcome == partUnchanged
+		if p.decided {
 			continue
 		}
 		calls.Go(func() error {
-			if _, err := s.c.Cancel(late, m.id); errors.Is(err, ErrNotFound) && !s.task.expiresEarly() {
-				m.effect, m.decided = noEffect, true
+			if _, err := s.c.Cancel(late, p.id); errors.Is(err, ErrNotFound) && !s.task.expiresEarly() {
+				p.outcome, p.decided = partUnchanged, true
 			}
 			return nil
 		})
 	}
 	_ = calls.Wait() // its functions return no errors
-	return s.collect(members, func(m *member) {
-		if m.decided {
+	return s.collect(parts, func(p *stepPart) {
+		if p.decided {
 			return
 		}
-		if info, err := s.c.Wait(late, m.id); info != nil { // a running task can still succeed
-			s.note(late, m, info, err)
+		if info, err := s.c.Wait(late, p.id); info != nil {
+			s.recordAnswer(late, p, info, err)
 		}
 	})
 }
 
-// report returns the report of a step that has run, and a *ViewError if members have failed.
+// report returns the report of a step that has run, and a *ViewError if parts have failed.
 func (s *step) report() (*StepReport, error) {
-	var names [tookEffect + 1][]string
+	var names [partChanged + 1][]string
 	var failed []*NamespaceError
-	for _, m := range s.all {
-		names[m.effect] = append(names[m.effect], m.namespace)
-		if m.err != nil {
-			failed = append(failed, &NamespaceError{m.namespace, m.err})
+	for _, p := range s.all {
+		names[p.outcome] = append(names[p.outcome], p.namespace)
+		if p.err != nil {
+			failed = append(failed, &NamespaceError{p.namespace, p.err})
 		}
 	}
-	r := &StepReport{ID: s.task.ID, Changed: names[tookEffect], Unchanged: names[noEffect], Unknown: names[unknownEffect], Notices: s.notices}
+	r := &StepReport{ID: s.task.ID, Changed: names[partChanged], Unchanged: names[partUnchanged], Unknown: names[partUnknown], Notices: s.notices}
 	if len(failed) > 0 {
 		return r, &ViewError{failed, len(s.all)}
 	}

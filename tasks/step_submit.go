@@ -14,41 +14,53 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// One call can submit a task and wait for its result, which saves the farm a read. But the connection holds the request until then.
+// One call can both submit a task and wait for its result, which saves the farm a read. But the
+// connection keeps such a call in memory until the task ends, and it limits the size of its pending
+// calls. A large step could use up that limit, and block all other calls of the client.
+//
+// So a submission waits for its result only if it gets credit from a smaller budget, which all
+// steps of the client share. The budget suffices for about 4,000 small tasks. A submission without
+// credit returns as soon as the farm has the task, and a reader fetches the result later.
 const (
-	maxWaitingBytes = 32 << 20 // such requests of all steps of a client; the rest of its connection stays free for other calls
-	waitingOverhead = 8 << 10  // bytes that each request counts besides its size
+	maxWaitingBytes = 32 << 20 // size of that budget
+	waitingOverhead = 8 << 10  // bytes that each call counts besides its size
 	smallAnswer     = 4 << 10  // bytes of a result that a step keeps before it has a reader
 )
 
-// pacedParallel is the number of unfinished tasks of a step with Task.Within. That deadline counts from the submission, so the
-// last tasks of a large view would spend it in the queue.
+// pacedParallel replaces stepParallel for the submissions of a step with Task.Within. That deadline
+// counts from the submission. If a large view submitted all its tasks at once, the last ones would
+// expire in the queue. So a submission that waits for its result keeps its turn until the task
+// ends.
 const pacedParallel = 64
 
-// submitAll submits the tasks of all members.
+// submitAll submits the tasks of all parts. Each submission needs one of a limited number of turns.
 func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	turns := make(chan struct{}, stepParallel)
 	if s.task.Within != 0 {
 		turns = make(chan struct{}, pacedParallel)
 	}
-	for i, m := range s.members {
+	for i, p := range s.parts {
 		turns <- struct{}{}
 		go func() {
 			endTurn := sync.OnceFunc(func() { <-turns })
 			defer endTurn()
-			defer close(m.submitted)
-			if info, err := s.submit(ctx, m, i < s.readers(), endTurn); info != nil || err != nil {
-				s.note(ctx, m, info, err)
+			defer close(p.submitted)
+			if info, err := s.submit(ctx, p, i < s.readers(), endTurn); info != nil || err != nil {
+				s.recordAnswer(ctx, p, info, err)
 				stopIfUnavailable(stop, err)
 			}
 		}()
 	}
 }
 
-// submit submits the task of a member. It returns the member's result, or twice nil if a reader must get that. It calls
-// endTurn before it waits for the task.
-func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn func()) (*Info, error) {
-	t, err := s.prepare(ctx, m)
+// submit submits the task of a part. It returns the result, or nil and no error if a reader must
+// fetch the result. hasReader is true for the first parts, whose readers start at once. The other
+// parts keep only small results, because maxHeldBytes counts no result before its reader has it.
+//
+// Unless the task has Task.Within, submit calls endTurn before it waits for the result, so that the
+// next submission can begin.
+func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn func()) (*Info, error) {
+	t, err := s.prepare(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -57,48 +69,53 @@ func (s *step) submit(ctx context.Context, m *member, hasReader bool, endTurn fu
 		return nil, err
 	}
 	if s.options.Detach {
-		noteDetached(ctx, msg)
+		markDetached(ctx, msg)
 	}
 	size := int64(proto.Size(msg) + waitingOverhead)
 	mayWait := !s.options.Detach && (hasReader || len(t.Shared) == 0) // each submission opens the shared files
-	if mayWait && s.takeRoom(ctx, size) {
-		defer s.c.stepRoom.Release(size)
+	if mayWait && s.takeCredit(ctx, size) {
+		defer s.c.stepCredit.Release(size)
 		msg.Wait = true
 		if t.Within == 0 {
 			endTurn()
 		}
 	}
-	answer, err := s.offer(ctx, m, &t, msg)
+	answer, err := s.offer(ctx, p, &t, msg)
 	if errors.Is(err, ErrLimit) && !s.options.Detach {
-		answer, err = s.offerUntilRoom(ctx, m, &t)
+		answer, err = s.offerUntilRoom(ctx, p, &t)
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case s.options.Detach:
-		return &Info{ID: m.id, Namespace: m.namespace, State: submitted(s.c, msg, answer).Existing}, nil
+		return &Info{ID: p.id, Namespace: p.namespace, State: submitted(s.c, msg, answer).Existing}, nil
 	case State(answer.GetState()).Final() && (hasReader || isSmall(answer)):
 		return s.c.finalResult(ctx, answer)
 	}
 	return nil, nil
 }
 
-// roomPatience is the time for which a submission waits until earlier ones have their results.
-const roomPatience = time.Second
+// creditPatience is the longest time for which a submission waits for credit.
+const creditPatience = time.Second
 
-// takeRoom reports whether it has got room for a request that waits for its result. A step that fills the room itself waits
-// for it, but only while results come quickly: its first tasks may be waiting for its last ones.
-func (s *step) takeRoom(ctx context.Context, size int64) bool {
-	if s.c.stepRoom.TryAcquire(size) {
+// takeCredit takes credit for a submission that waits for its result, and reports whether it has
+// got any. If the budget is used up, only a step that exceeds the budget by itself waits, because
+// its own results return credit.
+//
+// That wait could last for ever. Suppose that the first tasks hold all credit, and wait for a
+// change by the last task, which is not submitted yet. So after one wait of creditPatience in vain,
+// the step stops waiting for credit.
+func (s *step) takeCredit(ctx context.Context, size int64) bool {
+	if s.c.stepCredit.TryAcquire(size) {
 		return true
 	}
-	fillsRoom := size*int64(len(s.members)) > maxWaitingBytes
-	if !fillsRoom || s.isSlow.Load() {
+	exceedsBudget := size*int64(len(s.parts)) > maxWaitingBytes
+	if !exceedsBudget || s.isSlow.Load() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, roomPatience)
+	ctx, cancel := context.WithTimeout(ctx, creditPatience)
 	defer cancel()
-	if s.c.stepRoom.Acquire(ctx, size) != nil {
+	if s.c.stepCredit.Acquire(ctx, size) != nil {
 		s.isSlow.Store(true)
 		return false
 	}
@@ -109,11 +126,11 @@ func isSmall(t *api.Task) bool {
 	return t.Whole == nil && t.LargeResult == nil && proto.Size(t) <= smallAnswer
 }
 
-// prepare returns the task of a member.
-func (s *step) prepare(ctx context.Context, m *member) (Task, error) {
+// prepare returns the task of a part.
+func (s *step) prepare(ctx context.Context, p *stepPart) (Task, error) {
 	t := s.task
-	t.ID, t.Namespace = m.id, m.namespace
-	if err := cmp.Or(conn.ContextError(ctx), s.c.Namespace(m.namespace).check(), s.c.refuseIfHeld(ctx, m.namespace)); err != nil {
+	t.ID, t.Namespace = p.id, p.namespace
+	if err := cmp.Or(conn.ContextError(ctx), s.c.Namespace(p.namespace).check(), s.c.refuseIfHeld(ctx, p.namespace)); err != nil {
 		return t, err
 	}
 	if s.options.Prepare != nil {
@@ -122,49 +139,56 @@ func (s *step) prepare(ctx context.Context, m *member) (Task, error) {
 		}
 	}
 	if s.options.Resume != nil {
-		return t, s.clearFailure(ctx, m)
+		return t, s.clearFailure(ctx, p)
 	}
 	return t, nil
 }
 
-// clearFailure lets the ID of a member run again if its task has failed or was cancelled. It removes that task, so that the
-// next one can have corrected code or more time. A task with a checkpoint continues instead.
-func (s *step) clearFailure(ctx context.Context, m *member) error {
-	old, err := s.c.Get(ctx, m.id)
+// clearFailure prepares a part of a resumed step whose task has failed or was cancelled. A
+// submission with the same ID would only find that old task. So clearFailure removes it, and the
+// new task can have corrected code or more time. A task with a checkpoint is retried instead,
+// because a removal would lose its progress.
+func (s *step) clearFailure(ctx context.Context, p *stepPart) error {
+	old, err := s.c.Get(ctx, p.id)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil
 	case err != nil:
 		return err
-	case old.Err() == nil || old.Namespace != m.namespace: // the submission finds the task, or the conflict
+	case old.Err() == nil || old.Namespace != p.namespace: // the submission finds the task, or the conflict
 		return nil
 	case old.CheckpointBytes > 0:
-		m.effect = unknownEffect
-		_, err = s.c.Retry(ctx, m.id)
+		p.outcome = partUnknown
+		_, err = s.c.Retry(ctx, p.id)
 		return err
 	}
-	return s.c.Drop(ctx, m.id)
+	return s.c.Drop(ctx, p.id)
 }
 
-// offer sends the task of a member once.
-func (s *step) offer(ctx context.Context, m *member, t *Task, msg *api.Submit) (*api.Task, error) {
+// offer sends the task of a part once. The farm can have accepted a task although its answer is
+// lost, so only a refusal leaves the outcome of the part as it was.
+func (s *step) offer(ctx context.Context, p *stepPart, t *Task, msg *api.Submit) (*api.Task, error) {
 	msg.Awaited = !s.options.Detach
-	m.mayBeLive.Store(true)
+	p.mayBeLive.Store(true)
 	r, err := s.submitCell(ctx, t, msg)
 	isUnanswered := ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrClosed)
 	if err == nil || isUnanswered {
-		m.effect = unknownEffect
+		p.outcome = partUnknown
 	}
 	if err != nil {
-		m.mayBeLive.Store(false)
+		p.mayBeLive.Store(false)
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
 	return r.GetTask(), nil
 }
 
-// offerUntilRoom repeats a refused submission while the step's own tasks can still make room. It treats all limits alike,
-// because older nodes do not tell which of them pass.
-func (s *step) offerUntilRoom(ctx context.Context, m *member, t *Task) (*api.Task, error) {
+// offerUntilRoom repeats a submission that the farm has refused because of a limit. If a queue has
+// room for 100 tasks and the step has 1,000, the step would otherwise fail in most namespaces,
+// although the end of each task makes room for another one.
+//
+// Older nodes do not report whether a limit is temporary. So offerUntilRoom repeats after any
+// limit, but only while the step has an unfinished task. One submission repeats at a time.
+func (s *step) offerUntilRoom(ctx context.Context, p *stepPart, t *Task) (*api.Task, error) {
 	s.roomTurn <- struct{}{}
 	defer func() { <-s.roomTurn }()
 	for began := time.Now(); ; pause(ctx, began) {
@@ -173,7 +197,7 @@ func (s *step) offerUntilRoom(ctx context.Context, m *member, t *Task) (*api.Tas
 			return nil, err
 		}
 		makesRoom := s.hasLiveTask(ctx) // asked first, because the last task can end right after the refusal
-		answer, err := s.offer(ctx, m, t, msg)
+		answer, err := s.offer(ctx, p, t, msg)
 		if !makesRoom || !errors.Is(err, ErrLimit) {
 			return answer, err
 		}
@@ -182,17 +206,17 @@ func (s *step) offerUntilRoom(ctx context.Context, m *member, t *Task) (*api.Tas
 
 // hasLiveTask reports whether the farm has an unfinished task of the step. It asks the farm, because a task may have no reader yet.
 func (s *step) hasLiveTask(ctx context.Context) bool {
-	for _, m := range s.members {
-		if !m.mayBeLive.Load() || ctx.Err() != nil {
+	for _, p := range s.parts {
+		if !p.mayBeLive.Load() || ctx.Err() != nil {
 			continue
 		}
-		r, err := s.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: m.id}}}, false)
+		r, err := s.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: p.id}}}, false)
 		switch {
 		case errors.Is(err, ErrNotFound): // its submission is on the way
 		case err != nil:
 			return false
 		case State(r.GetTask().GetState()).Final():
-			m.mayBeLive.Store(false)
+			p.mayBeLive.Store(false)
 		default:
 			return true
 		}
@@ -200,7 +224,8 @@ func (s *step) hasLiveTask(ctx context.Context) bool {
 	return false
 }
 
-// The pause between two questions to the farm is a part of the time that the client has waited so far.
+// A client that polls the farm pauses for an eighth of the time that it has waited so far, within
+// these bounds. So it notices the end of a short wait soon, and a long wait costs few calls.
 const (
 	pausePart    = 8
 	leastPause   = time.Millisecond

@@ -57,7 +57,7 @@ func TestStepInAFullFarm(t *testing.T) {
 		faketime.Test(t, func(t *testing.T) {
 			node := &narrowNode{room: room, ends: map[string]time.Time{}}
 			c := dialFake(t, Options{}, fake.Start(t, node.answer))
-			c.stepRoom.TryAcquire(maxWaitingBytes - 50*waitingOverhead) // so most results need a reader
+			c.stepCredit.TryAcquire(maxWaitingBytes - 50*waitingOverhead) // so most results need a reader
 			v, _ := c.Select(t.Context(), "c{1..700}")
 			if infos, err := v.Exec(t.Context(), "1"); !errors.Is(err, want) || len(infos) != 700 {
 				t.Errorf("room for %d: %d results and %v, want %v", room, len(infos), err, want)
@@ -81,7 +81,7 @@ func TestStepWithRelativeDeadlineIsPaced(t *testing.T) {
 }
 
 func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
-	for _, length := range []time.Duration{roomPatience / 10, 3 * roomPatience} {
+	for _, length := range []time.Duration{creditPatience / 10, 3 * creditPatience} {
 		faketime.Test(t, func(t *testing.T) {
 			var reads atomic.Int64
 			c := dialFake(t, Options{}, fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
@@ -101,7 +101,7 @@ func TestLargeStepNeedsReadsOnlyIfSlow(t *testing.T) {
 			}))
 			v, _ := c.Select(t.Context(), "c{1..4500}")
 			_, err := v.Exec(t.Context(), "1")
-			if isSlow := length > roomPatience; err != nil || isSlow != (reads.Load() > 0) {
+			if isSlow := length > creditPatience; err != nil || isSlow != (reads.Load() > 0) {
 				t.Errorf("tasks of %v: %d reads and %v", length, reads.Load(), err)
 			}
 		})
@@ -121,9 +121,9 @@ func TestStepHoldsFewResults(t *testing.T) {
 			}
 		}})
 		result := &Info{Value: make([]byte, size)}
-		s.collect(s.members, func(m *member) {
+		s.collect(s.parts, func(p *stepPart) {
 			read.Add(1)
-			s.note(t.Context(), m, result, nil)
+			s.recordAnswer(t.Context(), p, result, nil)
 		})
 	})
 }

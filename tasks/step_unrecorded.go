@@ -60,9 +60,9 @@ func (s *step) wasUndone(ctx context.Context) bool {
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
 	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
-	for _, m := range s.all {
-		if beginsAlone || t.GetNamespace() == m.namespace {
-			m.id = s.task.ID
+	for _, p := range s.all {
+		if beginsAlone || t.GetNamespace() == p.namespace {
+			p.id = s.task.ID
 		}
 	}
 	return err
@@ -77,8 +77,8 @@ func (s *step) hasBegun(ctx context.Context) bool {
 // retryMessages lets the failed messages of a resumed step run again, each once.
 func (s *step) retryMessages(ctx context.Context) error {
 	var ids []string
-	for _, m := range s.all {
-		ids = append(ids, m.id)
+	for _, p := range s.all {
+		ids = append(ids, p.id)
 	}
 	retried := map[string]bool{"": true} // a message without an ID cannot run again
 	for known := 0; known < len(retried); {

@@ -104,7 +104,7 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 		x.longest = max(x.longest, time.Since(began))
 	}
 	access, outdated := tx.close()
-	x.noteUsed(access)
+	x.recordUsed(access)
 	if outdated || err != nil || len(access.Sets) == 0 {
 		return !outdated, err
 	}
@@ -114,8 +114,8 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 	return !errors.Is(err, ErrConflict), err
 }
 
-// noteUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to reserve.
-func (x *transaction) noteUsed(a *api.Access) {
+// recordUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to reserve.
+func (x *transaction) recordUsed(a *api.Access) {
 	if len(x.used)+len(a.Reads)+len(a.Sets) > maxReserved {
 		clear(x.used)
 	}

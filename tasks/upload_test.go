@@ -23,7 +23,7 @@ import (
 // fakeStore is a node that stores chunks, and accepts each task whose chunks it has.
 type fakeStore struct {
 	api.UnimplementedPartsServer
-	level, room uint64
+	level, space uint64
 
 	mu         sync.Mutex
 	used       map[chunk.Hash]bool // has each chunk that the store has
@@ -38,7 +38,7 @@ type fakeStore struct {
 
 func startStore(t *testing.T) (*fakeStore, *Client) {
 	t.Helper()
-	s := &fakeStore{level: 3, room: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
+	s := &fakeStore{level: 3, space: 1 << 30, used: map[chunk.Hash]bool{}, accepted: map[string]*api.Submit{}}
 	s.missing = &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: "any words"}
 	n := fake.New(s.answer)
 	api.RegisterPartsServer(n.Server, s)
@@ -115,7 +115,7 @@ func (s *fakeStore) answer(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply
 	defer s.mu.Unlock()
 	switch op := c.Op.(type) {
 	case *api.Call_Status:
-		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: s.level, FileRoom: s.room}}}
+		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: s.level, FileRoom: s.space}}}
 	case *api.Call_SealJob:
 		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{State: "running"}}}
 	case *api.Call_OpenJob:
@@ -177,7 +177,7 @@ func TestUploadsSurviveRefusalsAndEndedLeases(t *testing.T) {
 		}, 1, nil, ""},
 		{"ended leases", func(s *fakeStore) { s.losses = cargo.MaxUploads - 1 }, cargo.MaxUploads, nil, ""},
 		{"a link that is too slow", func(s *fakeStore) { s.losses = cargo.MaxUploads }, cargo.MaxUploads, ErrUnavailable, "--grant"},
-		{"no room", func(s *fakeStore) { s.room = size / 2 }, 0, ErrLimit, "--grant"},
+		{"no room", func(s *fakeStore) { s.space = size / 2 }, 0, ErrLimit, "--grant"},
 		{"an older farm", func(s *fakeStore) { s.level = 2 }, 0, ErrInvalid, "feature level 3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -225,7 +225,7 @@ func TestInputFilesTravelInGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
 				s, c := startStore(t)
-				s.with(func() { s.room = inputs * 100 })
+				s.with(func() { s.space = inputs * 100 })
 				if err := execute(testContext(t), c.Map(spec, Values(names))); !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), "--grant") {
 					t.Errorf("without room: %v", err)
 				}
@@ -233,7 +233,7 @@ func TestInputFilesTravelInGroups(t *testing.T) {
 					if s.opened || s.received > 0 {
 						t.Errorf("the job was not refused at its start")
 					}
-					s.room, s.losses = 1<<20, 2
+					s.space, s.losses = 1<<20, 2
 				})
 				if err := execute(testContext(t), c.Map(spec, Values(names))); err != nil {
 					t.Fatal(err)

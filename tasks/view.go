@@ -108,13 +108,13 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 		return errEmptyView
 	}
 	errs := make([]error, len(v.names))
-	room := make(chan struct{}, viewParallel)
+	inFlight := make(chan struct{}, viewParallel)
 	var all sync.WaitGroup
 	for i, name := range v.names {
-		room <- struct{}{}
+		inFlight <- struct{}{}
 		all.Go(func() {
 			errs[i] = fn(i, &Namespace{c: v.c, name: name, stale: v.stale})
-			<-room
+			<-inFlight
 		})
 	}
 	all.Wait()

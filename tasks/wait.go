@@ -39,7 +39,7 @@ type snoozeError struct {
 	d         time.Duration
 	forChange bool
 	until     time.Time
-	dropped   string // cause that names the discarded effects, or empty
+	dropped   string // cause that names the discarded changes, or empty
 }
 
 func (e *snoozeError) Error() string {
@@ -63,16 +63,16 @@ func (e *snoozeError) fill(c *api.Complete) {
 
 // checkSnooze returns the error with which an attempt ends whose handler has returned e.
 func (a *assignment) checkSnooze(e *snoozeError) error {
-	effects, hasRead := a.visible.live.uncommitted()
+	changes, hasRead := a.visible.live.uncommitted()
 	if !e.forChange {
-		return &snoozeError{d: e.d, dropped: a.warnOfDropped(effects)}
+		return &snoozeError{d: e.d, dropped: a.warnOfDropped(changes)}
 	}
 	now, limited := a.visible.Now(), !e.until.IsZero()
 	switch {
 	case !a.Assign.MayWait:
 		return fmt.Errorf("%w: %w", ErrInvalid, feature.WaitingHandlers.Refusal())
-	case effects != "":
-		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, effects))
+	case changes != "":
+		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
 	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):
 		return DoNotRetry(errors.New("the handler waits for a change until " + e.until.UTC().Format(time.RFC3339) + ", but that time has passed"))
 	case !hasRead && limited:
@@ -85,12 +85,12 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 	return e
 }
 
-// warnOfDropped logs that a snooze discards effects, and returns the cause for the task. It returns "" without effects.
-func (a *assignment) warnOfDropped(effects string) string {
-	if effects == "" {
+// warnOfDropped logs that a snooze discards changes, and returns the cause for the task. It returns "" without changes.
+func (a *assignment) warnOfDropped(changes string) string {
+	if changes == "" {
 		return ""
 	}
-	message := "Snooze has discarded " + effects + ": to keep them, succeed and submit the next step with a Delay"
+	message := "Snooze has discarded " + changes + ": to keep them, succeed and submit the next step with a Delay"
 	if a.runner.firstWarning(a.visible.Handler) {
 		a.runner.warnings.Warn(message, "task", a.Task, "handler", a.visible.Handler)
 	}
@@ -108,7 +108,7 @@ func (r *runner) firstWarning(handler string) bool {
 
 // uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a namespace. The
 // description is empty if there are neither subtasks nor writes.
-func (l *liveAttempt) uncommitted() (effects string, hasRead bool) {
+func (l *liveAttempt) uncommitted() (changes string, hasRead bool) {
 	l.mu.Lock()
 	subtasks, tx := len(l.submits), l.tx
 	l.mu.Unlock()

@@ -164,7 +164,7 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 	case *api.Event_Task:
 		err := w.client.farm.Complete(ctx, m.Task)
 		if awaited.In(ctx) {
-			w.client.noteHeard(ctx, m.Task)
+			w.client.reportHeard(ctx, m.Task)
 		}
 		e.Task = newInfo(m.Task)
 		if err != nil {
@@ -191,8 +191,8 @@ func (w *watch) newOutput(p outputKey, position uint64, data []byte) []byte {
 			w.repeated[p] = -1
 		}
 	}
-	if room := maxSeen - len(seen); room > 0 && len(data) > 0 {
-		w.seen[p] = append(seen, data[:min(room, len(data))]...)
+	if remaining := maxSeen - len(seen); remaining > 0 && len(data) > 0 {
+		w.seen[p] = append(seen, data[:min(remaining, len(data))]...)
 		if w.repeated[p] >= 0 {
 			w.repeated[p] = len(w.seen[p])
 		}

@@ -117,7 +117,7 @@ func (e *cellExecutor) fetchOnce(ctx context.Context, m *api.Manifest, into prot
 	if e.cfg.Parts == nil {
 		return errors.New("the worker cannot read chunks")
 	}
-	b, err := transfer.AssembleIfRoom(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	b, err := transfer.AssembleIfFits(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return e.cfg.Parts.Get(ctx, hashes, have)
 	})
 	if err != nil {

@@ -90,7 +90,7 @@ func (s *memoryParts) value(t *testing.T, c *api.Complete, key string) []byte {
 			if err != nil {
 				t.Fatal(err)
 			}
-			b, err := transfer.AssembleIfRoom(*m, 1<<30, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+			b, err := transfer.AssembleIfFits(*m, 1<<30, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 				return s.Get(context.Background(), hashes, have)
 			})
 			if err != nil {

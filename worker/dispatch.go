@@ -18,7 +18,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if c := e.chooseChild(a); c != nil {
 		return c
 	}
-	e.makeRoom()
+	e.retireIdleIfFull()
 	e.startSpares()
 	if e.startErr != nil && len(e.children)+e.starting == 0 && a.Assign.MayBlameWorker && !e.Closing() {
 		return &childless{executor: e, err: e.startErr}
@@ -125,7 +125,7 @@ func (c *child) Start(a *attempts.Attempt) {
 	grant := c.attempt.Grant
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	e.limitIdleMemory()
-	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), room: c.room, cpuBefore: c.process.meter.CPU()}
+	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
 	if req.mode != loadAll {
 		cr.held = c.held
 	}

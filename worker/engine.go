@@ -48,7 +48,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{stderr: h.stderr, programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.noteWhole, KeepsNumbers: e.keepsNumbers},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, KeepsNumbers: e.keepsNumbers},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err
@@ -72,7 +72,7 @@ func (e *liveEngine) restore(items map[string][]byte) error {
 
 func (e *liveEngine) update(d delta) error {
 	e.loadedFold = ""
-	e.noteReplaced(d)
+	e.forgetReplaced(d)
 	return e.namespace.Update(namespace.Delta(d))
 }
 
@@ -88,7 +88,7 @@ func (e *liveEngine) keepsNumbers() bool {
 	return req == nil || !req.mayRenumber
 }
 
-func (e *liveEngine) noteWhole(w changes.Whole) {
+func (e *liveEngine) reportWhole(w changes.Whole) {
 	if len(e.current.whole) < changes.MaxWholes {
 		e.current.whole = append(e.current.whole, w)
 	}
@@ -147,7 +147,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 	if req.fold {
 		e.loadedFold = req.source
 	}
-	e.noteReplaced(delta(res.Delta))
+	e.forgetReplaced(delta(res.Delta))
 	resp := successResponse(req, res)
 	if req.mayPatch {
 		resp.usePatches(e.namespace.Patches())

@@ -18,19 +18,30 @@ import (
 	"farm/worker/internal/subprocess"
 )
 
-// This file gives each attempt the memory and the processors that its task has asked for. The memory comes on top of the
-// room for the namespace, see subprocess.Room. A child with room serves only that namespace, and ends without it.
+// This file gives each attempt the memory and the processors that its task has asked for.
 //
-// An attempt has two limits. The worker watches its resident memory, and kills the child at the next tick after
-// it has exceeded its amount. The kernel limits the memory that the child has mapped, which stops most large allocations
-// at once; the worker finds the others. For a task that asks for memory this limit is higher than the first, because a
-// heap has gaps, and garbage that was never written.
+// A child process holds the variables of a namespace besides the data of the running cell. If both
+// counted against the task, even a tiny cell would fail in a large namespace. So the child gets a
+// supplement for its namespace, see subprocess.Supplement. If a task asks for 100 MiB and the
+// variables take 1 GiB, the child can use about 1.6 GiB: the supplement includes another half for
+// garbage. A child with a supplement serves only that namespace, and ends when the namespace is
+// gone.
 //
-// The Go runtime never unmaps its heap, and may find no gap in it that is large enough. So an attempt can map its memory
-// in addition to the remains of earlier ones. An attempt that asks for memory gets no child with more remains than its
-// namespace explains.
+// An attempt has two limits:
+//
+//   - The worker watches the resident memory, and kills the child at the first tick at which it has
+//     too much.
+//   - One large allocation could exhaust the machine before that tick. So the kernel limits the
+//     mapped memory, which stops most such allocations at once. For a task that asks for memory
+//     this limit is the higher one, because a heap has gaps, and garbage that was never written.
+//
+// Go never unmaps its heap. The memory that earlier attempts have mapped, their remains, may have
+// no gap that is large enough for the next attempt. So the kernel's limit rises by the remains. But
+// an attempt can also reuse them: after a cell that has mapped 1 GiB, the kernel would not stop a
+// task that has asked for 100 MiB from taking ten times as much. So a task that asks for memory
+// does not reuse a child that has mapped much more than its namespace can need.
 
-// allotment is what the task of an attempt has asked for. A zero means the default.
+// allotment has the processors and the memory that a task has asked for. A zero means the default.
 type allotment struct {
 	cpus   int
 	memory int64
@@ -67,16 +78,20 @@ func (p *process) mappable(a allotment, l Limits) int64 {
 	return int64(confine.DataLimit(memory, a.processors(p.processors)))
 }
 
-// maxRoom returns the greatest room for a namespace with so many stored bytes.
-func (e *cellExecutor) maxRoom(stored int64) int64 { return subprocess.MaxRoom(stored, e.cfg.Memory) }
+// maxSupplement returns the greatest supplement for a namespace with so many stored bytes.
+func (e *cellExecutor) maxSupplement(stored int64) int64 {
+	return subprocess.MaxSupplement(stored, e.cfg.Memory)
+}
 
 // maxRemains returns the most mapped memory that loading and storing such a namespace can leave behind.
 func (e *cellExecutor) maxRemains(stored int64) int64 {
-	return subprocess.MaxRoom(2*stored, memoryCeiling(e.cfg.Memory)/2)
+	return subprocess.MaxSupplement(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
 
-// leastRoom returns the room that a cell gets whatever its child measures. Cells that were written for a release rely on it.
-func (e *cellExecutor) leastRoom(cr *childRequest) int64 {
+// leastSupplement returns the supplement that a cell gets even if its child measures less. Earlier
+// releases gave this amount to each cell that asks for no memory and runs in a large namespace.
+// Such a cell may use it for its own data, and must keep working.
+func (e *cellExecutor) leastSupplement(cr *childRequest) int64 {
 	const largeNamespace, base, perByte = 4 << 20, 256 << 20, 3
 	if cr.request.allotment.memory > 0 || cr.namespaceBytes < largeNamespace {
 		return 0
@@ -84,28 +99,29 @@ func (e *cellExecutor) leastRoom(cr *childRequest) int64 {
 	return min(base+perByte*cr.namespaceBytes, e.cfg.Memory)
 }
 
-// setRoom sets the limits of a busy child, and returns the memory limit for its Go runtime.
-func (c *child) setRoom(cr *childRequest, room int64) (goal int64, err error) {
+// setSupplement sets both limits of a busy child for the memory of its task plus a supplement. It
+// returns the soft memory limit for the child's Go runtime.
+func (c *child) setSupplement(cr *childRequest, supplement int64) (goal int64, err error) {
 	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
-	least := c.executor.leastRoom(cr)
-	room = max(room, least)
-	kernel := p.mappable(a, l) + max(room, least+p.meter.Remains())
+	least := c.executor.leastSupplement(cr)
+	supplement = max(supplement, least)
+	kernel := p.mappable(a, l) + max(supplement, least+p.meter.Remains())
 	if kernel != p.kernelLimit {
 		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
 			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
 		}
 		p.kernelLimit = kernel
 	}
-	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, room, kernel)
+	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, supplement, kernel)
 	if p.limit.Load() == nil {
 		limit = p.meter.Tolerate(limit)
 	}
 	p.limit.Store(&limit)
 	cr.widest = subprocess.Size{Resident: max(cr.widest.Resident, limit.Resident), Mapped: max(cr.widest.Mapped, limit.Mapped)}
 	if a.memory > 0 {
-		return engineHeap + gcpace.HeapGoal(a.memory+room), nil
+		return engineHeap + gcpace.HeapGoal(a.memory+supplement), nil
 	}
-	return gcpace.HeapGoal(l.MemoryBytes + room), nil
+	return gcpace.HeapGoal(l.MemoryBytes + supplement), nil
 }
 
 // exchange sets the limits of a child, and sends it the request.
@@ -114,9 +130,9 @@ func (c *child) exchange(cr *childRequest, progress func(body []byte) error) res
 	arriving := req.itemBytes()
 	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
 	// The child copies the items from their frame, and keeps them if it asks for further ones.
-	cr.room = min(cr.room+2*arriving, c.executor.cfg.Memory)
+	cr.supplement = min(cr.supplement+2*arriving, c.executor.cfg.Memory)
 	var err error
-	req.heapGoal, err = c.setRoom(cr, cr.room)
+	req.heapGoal, err = c.setSupplement(cr, cr.supplement)
 	if err != nil {
 		return result{response: brokenChild(err)}
 	}
@@ -128,7 +144,10 @@ func (c *child) exchange(cr *childRequest, progress func(body []byte) error) res
 // errExceeded ends the exchange with a child that has used too much memory.
 var errExceeded = errors.New("the code has exceeded its memory")
 
-// enterPhase answers framePhase.
+// enterPhase answers framePhase, with which a child announces that it will load variables, run the
+// cell, or store variables. The child cannot know in advance how much memory loading and storing
+// need, so these phases get a generous supplement. The cell must not keep that amount: before it
+// runs, the supplement falls to the one for the memory that the child has measured.
 func (c *child) enterPhase(cr *childRequest, body []byte) error {
 	e, p := c.executor, c.process
 	phase, held, err := subprocess.ReadPhase(body)
@@ -139,15 +158,15 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 		return errExceeded
 	}
 	cr.hasStored = cr.hasStored || phase == gcpace.Storing
-	room := e.maxRoom(cr.request.stored)
+	supplement := e.maxSupplement(cr.request.stored)
 	if cr.hasStored {
-		room = subprocess.StoringRoom(room, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
+		supplement = subprocess.StoringSupplement(supplement, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
 	}
 	if phase == gcpace.Running {
-		p.meter.NoteRemains()
-		room = subprocess.Room(held, room)
+		p.meter.RecordRemains()
+		supplement = subprocess.Supplement(held, supplement)
 	}
-	goal, err := c.setRoom(cr, room)
+	goal, err := c.setSupplement(cr, supplement)
 	if err != nil {
 		return err
 	}
@@ -165,7 +184,8 @@ func (c *connection) announce(p gcpace.Phase, held int64) (goal int64) {
 	return <-c.heapGoals
 }
 
-// isBloated reports whether an attempt has left more behind than its namespace explains, so that the child must be replaced.
+// isBloated reports whether a child must be replaced after an attempt, because it holds or has
+// mapped much more memory than a namespace with so many stored bytes can need.
 func (c *child) isBloated(a allotment, held, stored int64) bool {
 	e, p := c.executor, c.process
 	explained := e.maxRemains(stored)
@@ -174,30 +194,34 @@ func (c *child) isBloated(a allotment, held, stored int64) bool {
 		!p.meter.Suits(a.memory, explained)
 }
 
-// suits reports whether an idle child can give an attempt its memory, and no more.
+// suits reports whether an idle child can give an attempt its memory, and no more. A child that
+// already has the attempt's namespace may have the remains of loading it. Any other child must have
+// no supplement, because the attempt would get the memory of another namespace.
 func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 	memory := a.Assign.GetResources().GetMemory()
 	if c.loadMode(a.Namespace) != loadAll {
 		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
 	}
-	return c.lastUse == 0 || (c.room == 0 && c.process.meter.Suits(memory, 0))
+	return c.lastUse == 0 || (c.supplement == 0 && c.process.meter.Suits(memory, 0))
 }
 
-// retireVacated ends the idle children whose namespaces are gone, or far too small for their room. The caller must hold the lock.
+// retireVacated ends the idle children that have a supplement for a namespace which is gone or has
+// shrunk a lot. Only the end of a process returns all its memory. The caller must hold the lock.
 func (e *cellExecutor) retireVacated() {
 	for _, c := range slices.Clone(e.children) {
-		if c.room == 0 || c.busy {
+		if c.supplement == 0 || c.busy {
 			continue
 		}
-		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.room, e.maxRoom(ns.ItemBytes)) {
+		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.supplement, e.maxSupplement(ns.ItemBytes)) {
 			e.retire(c)
 			e.startSpares()
 		}
 	}
 }
 
-// returnCacheMemory frees the items of removed namespaces once the cache has lost half of its size. An idle worker would
-// keep them for minutes. The caller must hold the lock.
+// returnCacheMemory starts a garbage collection once the cache of namespaces has lost half of its
+// size. An idle worker allocates too little to cause one, and would keep the items of removed
+// namespaces for minutes. The caller must hold the lock.
 func (e *cellExecutor) returnCacheMemory() {
 	const worthwhile = 16 << 20
 	cached := e.Agent.Stats().NamespaceBytes
@@ -208,24 +232,29 @@ func (e *cellExecutor) returnCacheMemory() {
 	}
 }
 
-// noteLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
-func (c *child) noteLossForMemory() {
+// recordLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
+func (c *child) recordLossForMemory() {
 	if c.namespace != nil {
 		c.namespace.Unload(slow.Memory)
 	}
 }
 
-// makeRoom ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
-func (e *cellExecutor) makeRoom() {
+// retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
+func (e *cellExecutor) retireIdleIfFull() {
 	if i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy }); i >= 0 && len(e.children) >= e.cfg.MaxChildren {
 		e.retire(e.children[i])
 	}
 }
 
-// limitIdleMemory ends the largest idle children until the rooms of the others fit into the offer. While a running attempt
-// has asked for memory, all that they hold must fit into the memory that no attempt has booked. The caller must hold the lock.
+// limitIdleMemory keeps idle children from exhausting the machine, because no attempt has booked
+// their memory. It ends the largest ones until the supplements of the others fit into the worker's
+// offer.
+//
+// While a running attempt has asked for memory, the rule is stricter. If attempts have booked 6 of
+// 8 GiB, the idle children can hold only 2 GiB of resident memory, besides idleBytes for each. The
+// caller must hold the lock.
 func (e *cellExecutor) limitIdleMemory() {
-	free, size := e.cfg.Memory, func(c *child) int64 { return c.room }
+	free, size := e.cfg.Memory, func(c *child) int64 { return c.supplement }
 	if e.MemoryIsBooked() {
 		free = e.Agent.FreeMemory()
 		size = func(c *child) int64 {
@@ -248,7 +277,7 @@ func (e *cellExecutor) limitIdleMemory() {
 		if largest == nil || held <= free {
 			return
 		}
-		largest.noteLossForMemory()
+		largest.recordLossForMemory()
 		e.retire(largest)
 	}
 }

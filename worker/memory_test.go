@@ -117,7 +117,7 @@ func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
 }
 
 // The child gets the small variables first, and then asks for the large one.
-func TestSmallVariablesKeepTheirRoom(t *testing.T) {
+func TestSmallVariablesKeepTheirSupplement(t *testing.T) {
 	n := startNotebook(t)
 	for i := range 4 {
 		var source strings.Builder
@@ -132,7 +132,7 @@ func TestSmallVariablesKeepTheirRoom(t *testing.T) {
 }
 
 // Loading and storing may use the whole offer, but the code around them may not.
-func TestCodeDoesNotGetTheRoomForLoading(t *testing.T) {
+func TestCodeDoesNotGetTheSupplementForLoading(t *testing.T) {
 	const runaway = "len(x) + len(make([]byte, 1<<30))"
 	n := startNotebook(t)
 	n.mustRun(0, "x := make([]int, 10_000_000)")
@@ -153,7 +153,7 @@ func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
 func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
 	n := startNotebook(t)
 	n.w.agent.Lock()
-	n.w.cells.cfg.Memory = 200 * mib // the room of one namespace
+	n.w.cells.cfg.Memory = 200 * mib // the supplement of one namespace
 	n.w.agent.Unlock()
 	for _, name := range []string{"a", "b", "c"} {
 		n.name, n.load = name, loadOf(0, 0)

@@ -17,7 +17,7 @@ import (
 	"farm/worker/internal/runner"
 )
 
-// The report of an attempt is one entry of the log, so it has little room for messages. The arguments that do not fit travel
+// The report of an attempt is one entry of the log, so it has little space for messages. The arguments that do not fit travel
 // in chunks, as the attached input of their task. Only workers that know this get such a task.
 
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.

@@ -58,8 +58,8 @@ func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func(
 	}
 }
 
-// noteReplaced removes the items of a delta from the omitted variables of the child.
-func (e *liveEngine) noteReplaced(d delta) {
+// forgetReplaced removes the items of a delta from the omitted variables of the child.
+func (e *liveEngine) forgetReplaced(d delta) {
 	e.omitted = slices.DeleteFunc(e.omitted, func(name namespace.ItemName) bool {
 		return d.Put[name.Key] != nil || slices.Contains(d.Delete, name.Key)
 	})

@@ -29,7 +29,7 @@ type child struct {
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
 	held             int64 // bytes, as measured after its last attempt
-	room             int64 // for these bytes, see subprocess.Room
+	supplement       int64 // for these bytes, see subprocess.Supplement
 }
 
 const (
@@ -176,7 +176,7 @@ func (e *cellExecutor) serveRequests(c *child) {
 	p.close()
 }
 
-// inspect returns the usage of the request that has just ended. It notes in res whether the child has exceeded its
+// inspect returns the usage of the request that has just ended. It records in res whether the child has exceeded its
 // memory, or has become too large for further requests.
 func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
 	p := c.process
@@ -186,7 +186,7 @@ func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usa
 		return usage
 	}
 	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
-	res.room = subprocess.Room(res.response.held, e.maxRoom(stored))
+	res.supplement = subprocess.Supplement(res.response.held, e.maxSupplement(stored))
 	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
 	if res.exceeded || res.bloated {
 		res.response.retireChild = true

@@ -157,14 +157,14 @@ type result struct {
 	unsent       bool
 	answered     bool  // the child has responded, so it has loaded the namespace of the request
 	exceeded     bool  // the attempt has used too much memory
-	room         int64 // that the child needs after the attempt
+	supplement   int64 // that the child needs after the attempt
 	bloated      bool  // see child.isBloated
 	interruption subprocess.Interruption
 	shortage     error // the *headroom.Error that has caused the failure of the response
 	ran          bool  // the code had begun before the shortage
 }
 
-// lackMemory ends the child, because the worker has no room for the values that the child needs or sends.
+// lackMemory ends the child, because the worker has no memory for the values that the child needs or sends.
 func (p *process) lackMemory(err error, ran bool) result {
 	p.kill()
 	resp := &response{failure: runner.Blame(err), retireChild: true}

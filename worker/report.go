@@ -48,10 +48,10 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	defer e.Agent.Unlock()
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
 	if res.answered {
-		c.held, c.room = res.response.held, res.room
+		c.held, c.supplement = res.response.held, res.supplement
 	}
 	if res.bloated {
-		c.noteLossForMemory()
+		c.recordLossForMemory()
 	}
 	e.release(c, res)
 	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
@@ -101,7 +101,7 @@ func succeededInChild(res result) bool { return res.response != nil && res.respo
 func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
 	if res.response != nil {
 		for _, w := range res.response.whole {
-			a.NoteWhole(w)
+			a.RecordWhole(w)
 		}
 	}
 	r := a.NewReport()
@@ -252,9 +252,9 @@ type childRequest struct {
 	request *request
 	timeout time.Duration
 
-	held, room int64           // of the child, for the namespace that it keeps
-	hasStored  bool            // the child has entered gcpace.Storing
-	widest     subprocess.Size // the greatest limit of the child during the request
+	held, supplement int64           // of the child, for the namespace that it keeps
+	hasStored        bool            // the child has entered gcpace.Storing
+	widest           subprocess.Size // the greatest limit of the child during the request
 
 	cpuBefore      time.Duration                  // processor time of the child before the attempt
 	namespaceBytes int64                          // size of the namespace's items before the attempt

@@ -73,7 +73,7 @@ func TestMemoryLimitBelongsToTheAttempt(t *testing.T) {
 				{0, 700 * mib, ""},
 				{0, 800 * mib, ""},
 				{0, 220 * mib, ""},
-				{64 * mib, 64 * mib, ""}, // the garbage in the last child would leave no room for this
+				{64 * mib, 64 * mib, ""}, // the garbage in the last child would leave no memory for this
 				{64 * mib, 210 * mib, "64 MiB"},
 				{mib, 1, ""},
 				{0, 300 * mib, ""},

@@ -138,7 +138,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 	}
 	for delay, misses := agent.TransferDelayMin, 0; ; {
 		if whole {
-			b, err = transfer.AssembleIfRoom(*m, m.Size, get)
+			b, err = transfer.AssembleIfFits(*m, m.Size, get)
 		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
 			b = bytes.Clone(first[:min(len(first), len(namespace.VariableHead(first))+headBytes)])
 		}); err == nil && b == nil {

@@ -15,7 +15,7 @@ import (
 // This file checks the source of the tasks that programs submit. Hostile source can make the compiler crash, or use
 // any amount of time and memory. So the check runs in a child, with the limits of a cell, and leaves its namespace alone.
 //
-// The program occupies a slot, and the pool has room for a child for each slot. So a check never waits for a cell.
+// The program occupies a slot, and the pool has space for a child for each slot. So a check never waits for a cell.
 
 // childPollInterval is the time between two searches for an idle child.
 const childPollInterval = 2 * time.Millisecond
@@ -28,7 +28,7 @@ var errNoChild = errors.New("cannot start a process that checks the source")
 // sourceCheck is the part of a childRequest that only a check has.
 type sourceCheck struct {
 	ctx  context.Context // its end kills the child
-	done chan result     // has room for the result
+	done chan result     // has space for the result
 }
 
 // checkSource is program.Config.CheckSource.
@@ -77,7 +77,7 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 	e.occupy(c)
 	c.checking = true
 	// Only the context limits the time.
-	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, room: c.room, cpuBefore: c.process.meter.CPU()}
+	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
 	if c.namespace != nil {
 		cr.namespaceBytes = c.namespace.ItemBytes
 	}

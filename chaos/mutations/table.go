@@ -80,7 +80,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "map-order", what: "placement depends on the order of a Go map", promise: "one state", scenario: "nodes",
-		edits: []edit{{"scheduler/internal/placement/placement.go", "	best := g.freest()\n", "	best := g.freest()\n	any := map[string]*Worker{}\n	for _, w := range g.workers {\n		any[w.ID] = w\n	}\n	for _, w := range any {\n		if w.hasRoom() && w.freeSlots() == best.freeSlots() {\n			best = w\n		}\n	}\n"}},
+		edits: []edit{{"scheduler/internal/placement/placement.go", "	best := g.freest()\n", "	best := g.freest()\n	any := map[string]*Worker{}\n	for _, w := range g.workers {\n		any[w.ID] = w\n	}\n	for _, w := range any {\n		if w.hasCapacity() && w.freeSlots() == best.freeSlots() {\n			best = w\n		}\n	}\n"}},
 	},
 	{
 		name: "submits", what: "farm accepts the submissions of a replaced attempt", promise: "exactly once", scenario: "zombies",

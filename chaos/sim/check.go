@@ -45,7 +45,7 @@ type checker struct {
 	asking          []*expectedTask            // tasks with requirements
 	oldAttempts     map[attemptID]bool         // attempts that were assigned before the feature level rose
 	health          map[string]*expectedHealth // by worker
-	rests           map[workerJob]*expectedRest
+	cooldowns       map[workerJob]*expectedCooldown
 	reports         int // accepted reports from the level SickWorkers on
 	entryBytes      int // that the present entry has changed
 	idleSeconds     int // in which memory was free, and no wait for it has ended
@@ -87,7 +87,7 @@ type expectedTask struct {
 	unique    *scheduler.UniqueKey
 	number    int // position in the order of submissions and retries
 	timing
-	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for room, see checkPassing
+	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for capacity, see checkPassing
 	expectedSharing
 	expectedSetbacks
 	expectedRace
@@ -136,7 +136,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, rests: map[workerJob]*expectedRest{}, expectedObjects: newExpectedObjects()}
+		returns: newExpectedReturns(), health: map[string]*expectedHealth{}, cooldowns: map[workerJob]*expectedCooldown{}, expectedObjects: newExpectedObjects()}
 	c.expectedSteps = newExpectedSteps()
 	var err error
 	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
@@ -211,7 +211,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	}
 	c.enqueueDue()
 	c.followEffects(nil, scheduler.Result{}, c.state.Effects())
-	c.checkRests()
+	c.checkCooldowns()
 	for _, sent := range cmds {
 		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
@@ -226,7 +226,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		}
 		c.followEffects(cmd, r, c.state.Effects())
 		c.checkDuplicate(cmd, r)
-		c.checkRests()
+		c.checkCooldowns()
 		c.checkRaces(cmd)
 		if c.w.tracing {
 			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
@@ -435,7 +435,7 @@ func (c *checker) checkReport(x *scheduler.Complete, ok bool, b priorState) {
 		}
 		c.followMethod(c.tasks[x.Task], x)
 		c.followHealth(c.tasks[x.Task], x, b.failed)
-		c.followRest(c.tasks[x.Task], x, b.failed)
+		c.followCooldown(c.tasks[x.Task], x, b.failed)
 	}
 	if !ok {
 		c.w.stats.Refused++
@@ -575,7 +575,7 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 			k.endAttempt(a.number)
 		} else if k.current == a {
 			k.current = nil
-			c.noteLost(a, b)
+			c.recordLost(a, b)
 		}
 	}
 	if suspects > 0 && suspects != charged {
@@ -811,7 +811,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	c.followEnd(k, t)
 	j := c.jobs[k.job]
 	if j != nil {
-		j.noteFailure(k)
+		j.countFailure(k)
 	}
 	switch {
 	case j == nil || j.fold == "" || t.State != scheduler.Succeeded:
@@ -892,7 +892,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 		return
 	}
 	d := c.namespace(k.namespace)
-	c.noteStranded()
+	c.recordStranded()
 	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
@@ -1010,7 +1010,7 @@ func (c *checker) finalState(id string) scheduler.TaskState {
 }
 
 // checkRead checks a task that a client read. final and lives are the results of checker.outcome
-// when the client sent its request.
+// when the client sent its call.
 func (c *checker) checkRead(id string, t *scheduler.TaskRecord, final string, lives int) {
 	switch {
 	case final != "" && c.tasks[id].retries != lives: // the task was retried meanwhile
@@ -1046,12 +1046,12 @@ func (c *checker) allEnded() bool {
 }
 
 // cleanUp cancels open jobs, resumes queues, pauses schedules, removes parked requests and ends drains, once a second
-// until the end of the history. Late requests can make this necessary again.
+// until the end of the history. Late calls can make this necessary again.
 func (c *checker) cleanUp() {
 	c.w.after(time.Second, c.cleanUp)
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {
 		if !c.jobs[id].sealed {
-			c.w.request("cancel job "+id, func() scheduler.Command { return &scheduler.CancelJob{ID: id} })
+			c.w.callFarm("cancel job "+id, func() scheduler.Command { return &scheduler.CancelJob{ID: id} })
 		}
 	}
 	c.resumeQueues()
@@ -1063,9 +1063,9 @@ func (c *checker) cleanUp() {
 	for _, w := range c.state.Workers() {
 		if name := "use " + w.ID; w.Drain {
 			if x := c.w.calls[name]; x != nil && x.answered {
-				delete(c.w.calls, name) // so that this is a new request
+				delete(c.w.calls, name) // so that this is a new call
 			}
-			c.w.request(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
+			c.w.callFarm(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
 		}
 	}
 }

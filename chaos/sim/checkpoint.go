@@ -138,7 +138,7 @@ func newExpectedCheckpoints() expectedCheckpoints {
 	return expectedCheckpoints{map[string]*scheduler.SaveCheckpoint{}, map[string]bool{}, map[string]int{}, map[attemptID]int{}, map[attemptID]uint64{}}
 }
 
-// follow notes an accepted save of one of the attempts of a task. The checkpoint with the greatest progress must stay.
+// follow records an accepted save of one of the attempts of a task. The checkpoint with the greatest progress must stay.
 func (e *expectedCheckpoints) follow(k *expectedTask, saver attemptID, x *scheduler.SaveCheckpoint) {
 	for _, a := range k.attempts() {
 		if _, known := e.reached[*a]; !known {

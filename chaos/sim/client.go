@@ -10,8 +10,8 @@ import (
 	"farm/scheduler"
 )
 
-// request is a request that a client repeats until it gets an answer.
-type request struct {
+// clientCall is a call that a client repeats until it gets an answer.
+type clientCall struct {
 	name     string
 	make     func() scheduler.Command
 	cmd      scheduler.Command
@@ -32,7 +32,7 @@ func (w *world) inject(e *Event) {
 		if strings.Contains(e.ID, "/") || !scheduler.ValidName(e.ID) {
 			return
 		}
-		w.request("submit "+e.ID, func() scheduler.Command {
+		w.callFarm("submit "+e.ID, func() scheduler.Command {
 			if e.Op == opCommit {
 				return w.commitCommand(e)
 			}
@@ -47,47 +47,47 @@ func (w *world) inject(e *Event) {
 	case doStep, doCell, doChange, doMeddle:
 		w.injectForSteps(e)
 	case doSchedule:
-		w.request("schedule "+e.ID, func() scheduler.Command {
+		w.callFarm("schedule "+e.ID, func() scheduler.Command {
 			next := (w.checker.state.Today()/everyTick + 1) * everyTick
 			return &scheduler.PutSchedule{Name: e.ID, Spec: "x", CatchUp: scheduler.CatchUpNone, Next: next,
 				Task: &scheduler.Submit{Namespace: e.NS, Kind: scheduler.Run, Body: work{op: opAppend}.body()}}
 		})
 	case doCancel:
-		w.request("cancel "+e.ID, func() scheduler.Command { return &scheduler.Cancel{ID: e.ID} })
+		w.callFarm("cancel "+e.ID, func() scheduler.Command { return &scheduler.Cancel{ID: e.ID} })
 	case doOpenJob:
-		w.request("open "+e.ID, func() scheduler.Command { return &scheduler.OpenJob{ID: e.ID, Fold: e.NS} })
+		w.callFarm("open "+e.ID, func() scheduler.Command { return &scheduler.OpenJob{ID: e.ID, Fold: e.NS} })
 	case doSealJob:
-		w.request("seal "+e.ID, e.sealCommand)
+		w.callFarm("seal "+e.ID, e.sealCommand)
 	case doCancelJob:
-		w.request("cancel job "+e.ID, func() scheduler.Command { return &scheduler.CancelJob{ID: e.ID} })
+		w.callFarm("cancel job "+e.ID, func() scheduler.Command { return &scheduler.CancelJob{ID: e.ID} })
 	case doLimitJob:
-		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
 			return &scheduler.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
 		})
 	case doSpeculate:
-		w.request(fmt.Sprint("speculate ", e.ID, " ", e.N), func() scheduler.Command {
+		w.callFarm(fmt.Sprint("speculate ", e.ID, " ", e.N), func() scheduler.Command {
 			return &scheduler.SpeculateJob{ID: e.ID, Mode: scheduler.SpeculationMode(e.N)}
 		})
 	case doLimitFailures:
-		w.request("limit failures "+e.ID, func() scheduler.Command { return &scheduler.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
+		w.callFarm("limit failures "+e.ID, func() scheduler.Command { return &scheduler.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
 	case doRetry:
-		w.request(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg), w.checker.state.Level) })
+		w.callFarm(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg), w.checker.state.Level) })
 	case doQueue:
-		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command { return e.queueCommand() })
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command { return e.queueCommand() })
 	case doAgain:
-		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
+		w.callFarm(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
 			return &scheduler.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
 		})
 	case doRaise:
-		w.request(fmt.Sprint("raise ", e.N), func() scheduler.Command { return &scheduler.RaiseLevel{Level: uint64(e.N)} })
+		w.callFarm(fmt.Sprint("raise ", e.N), func() scheduler.Command { return &scheduler.RaiseLevel{Level: uint64(e.N)} })
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:
-		w.request("drain "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, true) })
+		w.callFarm("drain "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, true) })
 	case doUse:
-		w.request("use "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, false) })
+		w.callFarm("use "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, false) })
 	case doStop:
-		w.request("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
+		w.callFarm("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
 	case doDepose:
 		if n := w.leader; n != nil {
 			w.depose(n)
@@ -180,12 +180,12 @@ func (n *node) isolate(d time.Duration) {
 	n.w.after(d, n.connect)
 }
 
-// request sends a command from a client until it gets an answer. A second request with the
+// callFarm sends a command from a client until it gets an answer. A second call with the
 // same name sends the same command again.
-func (w *world) request(name string, command func() scheduler.Command) {
+func (w *world) callFarm(name string, command func() scheduler.Command) {
 	c := w.calls[name]
 	if c == nil {
-		c = &request{name: name, make: command}
+		c = &clientCall{name: name, make: command}
 		w.calls[name] = c
 		w.openCalls++
 	}
@@ -195,7 +195,7 @@ func (w *world) request(name string, command func() scheduler.Command) {
 // retryAfter is the time that a client waits for an answer.
 const retryAfter = 700 * time.Millisecond
 
-func (w *world) try(c *request) {
+func (w *world) try(c *clientCall) {
 	if c.cmd == nil {
 		c.cmd = c.make()
 	}
@@ -230,7 +230,7 @@ func (w *world) try(c *request) {
 // messageLost reports whether the next message between a client and a node is lost.
 func (w *world) messageLost() bool { return !w.plan.Calm && !w.healthy && w.rnd.IntN(12) == 0 }
 
-func (w *world) answer(c *request, r scheduler.Result) {
+func (w *world) answer(c *clientCall, r scheduler.Result) {
 	if !c.answered {
 		c.answered = true
 		w.openCalls--

@@ -32,7 +32,7 @@
 //   - The state file is written only when the simulation wants it. A crash leaves the last
 //     complete write. A torn write leaves a mixture of old and new pages. The first two
 //     pages are written last.
-//   - Clients repeat a request with the same ID until they get an answer. Their messages
+//   - Clients repeat a call with the same ID until they get an answer. Their messages
 //     can be lost, delayed or duplicated.
 //
 // # Checks
@@ -68,7 +68,7 @@
 //	          worker is never told to abandon it
 //	fault     a fault of a worker uses no retry, unless all suitable workers are unfit for the task
 //	avoid     a retry takes another worker if one is idle, and waits for a healthy one after a recent failure
-//	rest      a worker rests only after a long streak of failures, and while another one does better; it then gets only rare probes
+//	cooldown  a worker cools down only after a long streak of failures, and while another one does better; it then gets only rare probes
 //	aside     a worker is set aside only for a time, and when its failures succeed elsewhere; it then
 //	          receives no such task that a healthy worker could run
 //	second    a straggler has at most one further attempt, on a free slot of another worker that no task wants; the

@@ -40,14 +40,14 @@ func mapPosition(task, job string) (position uint64, ok bool) {
 	return position, ok && job != "" && err == nil
 }
 
-// noteFailure counts the input of a task that has not succeeded.
-func (j *expectedJob) noteFailure(k *expectedTask) {
+// countFailure counts the input of a task that has not succeeded.
+func (j *expectedJob) countFailure(k *expectedTask) {
 	if position, ok := mapPosition(k.id, k.job); ok && j.stopAfter > 0 && k.final != scheduler.Succeeded {
 		j.failed = append(j.failed, position)
 	}
 }
 
-// forgetFailure undoes noteFailure for a retried task.
+// forgetFailure undoes countFailure for a retried task.
 func (j *expectedJob) forgetFailure(k *expectedTask) {
 	if position, ok := mapPosition(k.id, k.job); ok {
 		j.failed = slices.DeleteFunc(j.failed, func(p uint64) bool { return p == position })

@@ -122,7 +122,7 @@ func (o *operator) shrinkBacklog(advice) {
 		return
 	}
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: mailQueue}}) {
-		o.w.request("cancel "+k.id, func() scheduler.Command { return &scheduler.Cancel{ID: k.id} })
+		o.w.callFarm("cancel "+k.id, func() scheduler.Command { return &scheduler.Cancel{ID: k.id} })
 	}
 }
 

@@ -43,7 +43,7 @@ func (d *planner) addNeeds() {
 		if e.Do != doSubmit {
 			continue
 		}
-		// A repeated request has the same task ID and gets the same properties.
+		// A repeated call has the same task ID and gets the same properties.
 		own := rand.New(rand.NewPCG(d.plan.Seed, uint64(hashOf(e.ID))))
 		if labels && needsWorker(e.Op) && e.Job == "" && own.IntN(3) == 0 {
 			e.Needs = needs[own.IntN(len(needs))]
@@ -145,7 +145,7 @@ func (c *checker) updateWorker(cmd scheduler.Command) {
 }
 
 // checkWorker checks that a worker satisfies the needs of a task that it receives, does not drain,
-// and has room for it.
+// and has capacity for it.
 func (c *checker) checkWorker(k *expectedTask, worker string) {
 	s := c.expectedWorkers[worker]
 	handler := func(thing string) bool { return strings.HasPrefix(thing, "handler:") }
@@ -218,7 +218,7 @@ func (c *checker) taskRetried(id string) {
 		c.w.fail("retry", "after a retry task %s has %d failures, %d losses and attempt %d; its last attempt was %d", id, t.Failures, t.Losses, t.Attempt, k.highest)
 	}
 	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {
-		if h := c.queues.holders[u.Key]; h.holds(c.clock) && h.task != k {
+		if h := c.queues.owners[u.Key]; h.holds(c.clock) && h.task != k {
 			c.w.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, h.task.id, u.Key)
 		}
 	}
@@ -228,7 +228,7 @@ func (c *checker) taskRetried(id string) {
 	k.number = c.lastNumber
 	c.unfinishedTasks++
 	if u := k.unique; u != nil && u.While != scheduler.WhilePeriod {
-		c.queues.holders[u.Key] = &keyHolder{k, u.While, 0}
+		c.queues.owners[u.Key] = &keyOwner{k, u.While, 0}
 	}
 	if k.within > 0 {
 		k.deadline = c.clock + k.within

@@ -205,7 +205,7 @@ func (w *world) injectForObjects(e *Event) {
 		}
 	}
 	for i, c := range commands {
-		w.request(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() scheduler.Command { return c })
+		w.callFarm(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() scheduler.Command { return c })
 	}
 }
 
@@ -289,7 +289,7 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
 			selected := e.Op == opRetryAll && w.checker.state.Level >= objectsLevel
 			list = append(list, &scheduler.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: selected})
-		case k.call.sender == "": // a repeated request of its client would create a removed call again
+		case k.call.sender == "": // a repeated call of its client would create a removed call again
 		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
 			list = append(list, &scheduler.PurgeTask{ID: k.id})
 		}
@@ -305,7 +305,7 @@ func (w *world) operatorCommands(e *Event) (list []scheduler.Command) {
 func (c *checker) removeParkedRequests() {
 	for _, k := range c.calls {
 		if k.needsRepair() {
-			c.w.request(fmt.Sprint("remove ", k.id, " ", k.retries), func() scheduler.Command { return &scheduler.PurgeTask{ID: k.id} })
+			c.w.callFarm(fmt.Sprint("remove ", k.id, " ", k.retries), func() scheduler.Command { return &scheduler.PurgeTask{ID: k.id} })
 		}
 	}
 }

@@ -51,9 +51,9 @@ func (d *planner) addMistake() {
 // operator exists from the first opAdvice of a history on.
 type operator struct {
 	*checker
-	index    *taskindex.Index // of the checker's state
-	rnd      *rand.Rand       // chooses among the remedies that one text offers
-	requests int
+	index     *taskindex.Index // of the checker's state
+	rnd       *rand.Rand       // chooses among the remedies that one text offers
+	callsMade int
 }
 
 func newOperator(w *world) *operator {
@@ -134,12 +134,12 @@ func (o *operator) owedReplies() []*expectedTask {
 	return slices.DeleteFunc(cancelled, func(k *expectedTask) bool { return !k.isOwed() })
 }
 
-// nextRequest returns a new name for a request.
-func (o *operator) nextRequest() string {
-	o.requests++
-	return fmt.Sprint("advised-", o.requests)
+// nextCallName returns a new name for a call.
+func (o *operator) nextCallName() string {
+	o.callsMade++
+	return fmt.Sprint("advised-", o.callsMade)
 }
 
 func (o *operator) send(c scheduler.Command) {
-	o.w.request(o.nextRequest(), func() scheduler.Command { return c })
+	o.w.callFarm(o.nextCallName(), func() scheduler.Command { return c })
 }

@@ -58,7 +58,7 @@ type Event struct {
 
 // The verbs of events, with the fields that they use.
 const (
-	doSubmit        = "submit"         // ID NS Op Job Arg N Try For Queue Key Unique; an identical event is a repeated request
+	doSubmit        = "submit"         // ID NS Op Job Arg N Try For Queue Key Unique; an identical event is a repeated call
 	doCancel        = "cancel"         // ID
 	doOpenJob       = "open-job"       // ID NS
 	doSealJob       = "seal-job"       // ID N
@@ -119,7 +119,7 @@ func Draw(seed uint64) *Plan {
 	}
 	d.plan.Task = []time.Duration{200 * time.Microsecond, 5 * time.Millisecond, 60 * time.Millisecond, 400 * time.Millisecond}[d.below(4)]
 	for range 10 + d.below(50) {
-		d.addRequests()
+		d.addClientCalls()
 	}
 	var kinds []string
 	for _, f := range append(slices.Clone(faults), doFlush, doSnapshot, doUse) {
@@ -170,8 +170,8 @@ func (d *planner) namespace() string { return string(rune('a' + d.below(3))) }
 
 func (d *planner) task() string { return fmt.Sprint("t", 1+d.below(d.ids+1)) }
 
-// addRequests adds requests of a client. It often adds several at once, so that tasks must wait.
-func (d *planner) addRequests() {
+// addClientCalls adds calls of a client. It often adds several at once, so that tasks must wait.
+func (d *planner) addClientCalls() {
 	at := d.at()
 	switch k := d.below(20); {
 	case k < 13:
@@ -229,7 +229,7 @@ func (d *planner) addSubmit(at time.Duration, ns string) {
 	d.add(e)
 	if d.below(6) == 0 {
 		e.At += time.Duration(d.below(2000)) * time.Millisecond
-		d.add(e) // the client repeats its request, even if it was answered
+		d.add(e) // the client repeats its call, even if it was answered
 	}
 }
 

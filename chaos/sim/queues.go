@@ -33,7 +33,7 @@ func (d *planner) addQueues() {
 		if e.Do != doSubmit {
 			continue
 		}
-		// A repeated request has the same task ID and gets the same properties.
+		// A repeated call has the same task ID and gets the same properties.
 		own := rand.New(rand.NewPCG(d.plan.Seed, uint64(len(e.ID))<<32+uint64(e.ID[len(e.ID)-1])<<8+uint64(e.ID[len(e.ID)/2])))
 		if needsWorker(e.Op) {
 			e.Queue = []string{"", "q1", "q1", "q2"}[own.IntN(4)]
@@ -104,9 +104,9 @@ func (e *Event) queueCommand() *scheduler.SetQueue {
 
 // expectedQueues is the expected state of the queues, computed from commands and assignments.
 type expectedQueues struct {
-	queues  map[string]*queueLimits
-	starts  map[string][]int64    // start times of attempts since the last change of the rate, by queue and queue/key
-	holders map[string]*keyHolder // by unique key
+	queues map[string]*queueLimits
+	starts map[string][]int64   // start times of attempts since the last change of the rate, by queue and queue/key
+	owners map[string]*keyOwner // by unique key
 }
 
 type queueLimits struct {
@@ -116,14 +116,14 @@ type queueLimits struct {
 	every, everyOfKey scheduler.Rate
 }
 
-type keyHolder struct {
+type keyOwner struct {
 	task  *expectedTask
 	while scheduler.While
 	until int64
 }
 
 func newExpectedQueues() expectedQueues {
-	return expectedQueues{map[string]*queueLimits{}, map[string][]int64{}, map[string]*keyHolder{}}
+	return expectedQueues{map[string]*queueLimits{}, map[string][]int64{}, map[string]*keyOwner{}}
 }
 
 func (f *expectedQueues) of(name string) *queueLimits {
@@ -197,7 +197,7 @@ func (c *checker) checkLimit(id string, most uint32, every scheduler.Rate, belon
 }
 
 // holds reports whether the task still has its unique key.
-func (h *keyHolder) holds(clock int64) bool {
+func (h *keyOwner) holds(clock int64) bool {
 	switch {
 	case h == nil:
 		return false
@@ -215,12 +215,12 @@ func (c *checker) checkUnique(x *scheduler.Submit, r scheduler.Result) {
 		return
 	}
 	u := x.Options.Unique
-	h := c.queues.holders[u.Key]
+	h := c.queues.owners[u.Key]
 	switch {
 	case r.Code == scheduler.OK && h.holds(c.clock):
 		c.w.fail("unique", "farm accepted task %s, although task %s holds its unique key %s", x.ID, h.task.id, u.Key)
 	case r.Code == scheduler.OK:
-		c.queues.holders[u.Key] = &keyHolder{c.tasks[x.ID], u.While, c.clock + u.Period}
+		c.queues.owners[u.Key] = &keyOwner{c.tasks[x.ID], u.While, c.clock + u.Period}
 	case r.Code == scheduler.Duplicate && r.Detail != "" && (!h.holds(c.clock) || h.task.id != r.Detail):
 		c.w.fail("unique", "farm refused task %s as a duplicate of %s, which does not hold the unique key %s", x.ID, r.Detail, u.Key)
 	}
@@ -234,8 +234,8 @@ func (c *checker) resumeQueues() {
 		}
 		ask := "resume " + name
 		if x := c.w.calls[ask]; x != nil && x.answered {
-			delete(c.w.calls, ask) // so that this is a new request
+			delete(c.w.calls, ask) // so that this is a new call
 		}
-		c.w.request(ask, func() scheduler.Command { return &scheduler.SetQueue{Name: name, Paused: new(bool)} })
+		c.w.callFarm(ask, func() scheduler.Command { return &scheduler.SetQueue{Name: name, Paused: new(bool)} })
 	}
 }

@@ -113,7 +113,7 @@ func (a advice) argumentOf(command string) string {
 
 func (o *operator) retryUnheard(advice) {
 	for _, k := range o.inState("unheard") {
-		o.send(&scheduler.Retry{ID: k.id, Request: o.nextRequest(), Selected: o.state.Level >= objectsLevel})
+		o.send(&scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: o.state.Level >= objectsLevel})
 	}
 }
 
@@ -123,14 +123,14 @@ func (o *operator) removeUnconfirmed(advice) {
 	}
 }
 
-// remove leaves the tasks of clients to checkRemovedFailures, because a repeated request would create them again.
+// remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create them again.
 func (o *operator) remove(a advice) {
 	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
 		o.send(&scheduler.PurgeTask{ID: a.task})
 	}
 }
 
-func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request: o.nextRequest()}) }
+func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request: o.nextCallName()}) }
 
 func (o *operator) cancel(a advice) { o.send(&scheduler.Cancel{ID: a.task}) }
 

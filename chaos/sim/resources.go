@@ -21,7 +21,7 @@ import (
 // asks contains the possible values of Event.Asks.
 var asks = []string{"1/0/0/0", "2/1/0/0", "4/0/0/0", "4/8/0/0", "0/6/0/0", "0/0/1/0", "1/0/2/0", "0/0/0/2", "2/0/0/4"}
 
-// addResources adds offers and requests to every third plan. It has its own random generator, so that the
+// addResources adds offers and requirements to every third plan. It has its own random generator, so that the
 // rest of the plan stays the same.
 func (d *planner) addResources() {
 	d.plan.Offers = rand.New(rand.NewPCG(d.plan.Seed, 26)).IntN(3) == 0
@@ -29,7 +29,7 @@ func (d *planner) addResources() {
 		return
 	}
 	for i := range d.plan.Events {
-		// A repeated request has the same task ID and gets the same properties.
+		// A repeated submission has the same task ID and gets the same properties.
 		e := &d.plan.Events[i]
 		own := rand.New(rand.NewPCG(d.plan.Seed+26, uint64(hashOf(e.ID))))
 		if e.Do == doSubmit && needsWorker(e.Op) && e.Job == "" && own.IntN(4) == 0 {
@@ -64,7 +64,7 @@ func (k *worker) planEnd() {
 	}
 }
 
-// offer adds the offer of the worker to a Hello. The first and the last worker are large enough for every request.
+// offer adds the offer of the worker to a Hello. The first and the last worker are large enough for every requirement.
 func (k *worker) offer(h *api.Hello) {
 	if !k.w.plan.Offers {
 		return
@@ -137,15 +137,15 @@ func (c *checker) suits(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 	return !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(o.Needs, isHandler)
 }
 
-// checkPassing checks that later tasks cannot pass the oldest request for ever. Among the workers that are large enough,
-// one of those that will be empty first must have got no task in this step. So the time at which the request starts
+// checkPassing checks that later tasks cannot pass the oldest requirement for ever. Among the workers that are large enough,
+// one of those that will be empty first must have got no task in this step. So the time at which its task starts
 // at the latest never rises.
 func (c *checker) checkPassing(effects []scheduler.Effect) {
-	large := c.oldestRequest()
+	large := c.oldestWithRequirement()
 	if large == nil || c.avoidsWorkers(c.tasks[large.ID]) {
 		return
 	}
-	// Tasks without counted resources do not delay a request for such resources.
+	// Tasks without counted resources do not delay a requirement for such resources.
 	hinders := func(t *scheduler.TaskRecord) bool {
 		if c.tasks[t.ID].pool != nil {
 			return false
@@ -187,9 +187,9 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 }
 
-// oldestRequest returns the oldest queued task with requirements, if only room keeps it from starting, now and
+// oldestWithRequirement returns the oldest queued task with requirements, if only capacity keeps it from starting, now and
 // after the previous step. Otherwise it returns nil, also if keys may take turns before it.
-func (c *checker) oldestRequest() *scheduler.TaskRecord {
+func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 	var oldest *scheduler.TaskRecord
 	waited := false
 	for _, k := range c.asking {

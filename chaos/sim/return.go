@@ -94,8 +94,8 @@ func (c *checker) versionsOf(k *expectedTask) map[string]uint64 {
 	return versions
 }
 
-// noteLost records an attempt that has ended with the loss of its worker.
-func (c *checker) noteLost(a *attemptID, b priorState) {
+// recordLost records an attempt that has ended with the loss of its worker.
+func (c *checker) recordLost(a *attemptID, b priorState) {
 	if c.state.Level >= returnLevel {
 		c.returns.lost[a.task] = lostAttempt{*a, b.losses[a.task], c.versionsOf(c.tasks[a.task]), c.returns.assigned[a.worker], b.followers[a.task]}
 	}

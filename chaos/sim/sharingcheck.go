@@ -111,7 +111,7 @@ func (c *checker) checkTurn(k *expectedTask) {
 	if len(c.bank.sharers) == 0 {
 		return
 	}
-	c.noteStranded()
+	c.recordStranded()
 	for _, t := range c.state.Live("", "", len(c.tasks)) {
 		o := c.tasks[t.ID]
 		if o == nil || o == k || t.Blocked() || len(k.imports)+len(o.imports) == 0 || !o.isAheadOf(k) || c.isStranded(t) {
@@ -131,8 +131,8 @@ func (c *checker) checkTurn(k *expectedTask) {
 // strandingLevel is the feature level from which a transaction without a worker leaves its lines.
 const strandingLevel = 3
 
-// noteStranded records which transactions later tasks can pass now.
-func (c *checker) noteStranded() {
+// recordStranded records which transactions later tasks can pass now.
+func (c *checker) recordStranded() {
 	for _, k := range c.bank.sharers {
 		k.stranded = k.stranded || k.final == 0 && c.isStranded(c.state.Task(k.id))
 	}
@@ -251,7 +251,7 @@ func (c *checker) checkMoney() {
 	}
 }
 
-// checkSharers checks after an entry which tasks are blocked, and notes what observers can see.
+// checkSharers checks after an entry which tasks are blocked, and records what observers can see.
 func (c *checker) checkSharers() {
 	for _, k := range c.bank.sharers {
 		switch {

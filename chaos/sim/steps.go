@@ -153,10 +153,10 @@ func (w *world) injectForSteps(e *Event) {
 	}
 }
 
-// send sends a command as a new request.
+// send sends a command as a new call.
 func (w *world) send(c scheduler.Command) {
 	w.sent++
-	w.request(fmt.Sprint("request ", w.sent), func() scheduler.Command { return c })
+	w.callFarm(fmt.Sprint("request ", w.sent), func() scheduler.Command { return c })
 }
 
 func cellCommand(step string) *scheduler.Submit {

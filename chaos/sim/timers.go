@@ -50,7 +50,7 @@ func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 	if u == nil {
 		return false
 	}
-	h := c.queues.holders[u.Key]
+	h := c.queues.owners[u.Key]
 	if !h.holds(c.clock) {
 		return false
 	}
@@ -63,14 +63,14 @@ func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 	return true
 }
 
-// giveKey makes a new subtask the holder of its unique key, which can be nil.
+// giveKey makes a new subtask the owner of its unique key, which can be nil.
 func (c *checker) giveKey(k *expectedTask, u *scheduler.UniqueKey) {
 	if u == nil {
 		return
 	}
 	until := c.clock + u.Period
-	if h := c.queues.holders[u.Key]; h != nil {
+	if h := c.queues.owners[u.Key]; h != nil {
 		until = max(until, h.until)
 	}
-	k.unique, c.queues.holders[u.Key] = u, &keyHolder{k, u.While, until}
+	k.unique, c.queues.owners[u.Key] = u, &keyOwner{k, u.While, until}
 }

@@ -233,7 +233,7 @@ func (c *checker) addScheduled(x *scheduler.FireSchedule) {
 func (c *checker) pauseSchedules() {
 	for _, x := range c.state.Schedules() {
 		if !x.Paused {
-			c.w.request("pause "+x.Name, func() scheduler.Command {
+			c.w.callFarm("pause "+x.Name, func() scheduler.Command {
 				return &scheduler.ChangeSchedule{Name: x.Name, Change: scheduler.Pause}
 			})
 		}

@@ -54,10 +54,10 @@ type EventCounts struct {
 	Saved     int // those whose worker returned in time
 	Continued int // lost attempts that continued when their worker returned
 	Booked    int // attempts with requirements
-	Passed    int // steps in which tasks passed a large request
+	Passed    int // steps in which tasks passed a large requirement
 	Faulted   int // reports that blamed their worker
 	Unseen    int // reports of a folder that the worker did not see
-	Rested    int // rests of workers
+	Cooldowns int // cooldowns of workers
 	SetAside  int // entries after which a worker was set aside
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
@@ -103,7 +103,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Passed += o.Passed
 	s.Faulted += o.Faulted
 	s.Unseen += o.Unseen
-	s.Rested += o.Rested
+	s.Cooldowns += o.Cooldowns
 	s.SetAside += o.SetAside
 	s.Seconds += o.Seconds
 	s.Overtaken += o.Overtaken
@@ -177,11 +177,11 @@ type world struct {
 
 	nodes      []*node
 	workers    []*worker
-	calls      map[string]*request
+	calls      map[string]*clientCall
 	chunks     map[chunk.Hash][]byte // chunks of all large results
 	chunksLost map[string]bool       // reports whose chunks were lost once
 	openCalls  int                   // calls without an answer
-	sent       int                   // requests of send
+	sent       int                   // calls of send
 	checker    *checker
 	operator   *operator // nil while nobody follows advice
 
@@ -202,7 +202,7 @@ type world struct {
 const epoch = int64(1_700_000_000_000_000_000)
 
 func newWorld(p *Plan, dir string) *world {
-	w := &world{plan: p, dir: dir, calls: map[string]*request{}, chunks: map[chunk.Hash][]byte{}, chunksLost: map[string]bool{}, hash: fnv.New64a()}
+	w := &world{plan: p, dir: dir, calls: map[string]*clientCall{}, chunks: map[chunk.Hash][]byte{}, chunksLost: map[string]bool{}, hash: fnv.New64a()}
 	w.rnd = w.random("world")
 	w.checker = newChecker(w)
 	for i := range p.Nodes {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// held is a command that notes its start in the folder $0, waits for the file "go" there, and prints its host.
+// held is a command that records its start in the folder $0, waits for the file "go" there, and prints its host.
 const held = `hostname >>$0/starts; until [ -e $0/go ]; do sleep 0.1; done; hostname`
 
 // job is a "farm run" of held.

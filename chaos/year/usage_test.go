@@ -71,7 +71,7 @@ var (
 func (f *farm) awaitUsage(when string, limits map[int]usage) map[int]usage {
 	f.t.Helper()
 	f.stall.Reset(patience)
-	atRest := map[int]usage{}
+	whenIdle := map[int]usage{}
 	for _, node := range slices.Sorted(maps.Keys(limits)) {
 		var u usage
 		f.await(func() error {
@@ -85,9 +85,9 @@ func (f *farm) awaitUsage(when string, limits map[int]usage) map[int]usage {
 			return nil
 		})
 		f.t.Logf("%s, node %d: resident %d MiB, live heap %d MiB, disk %d MiB", when, node+1, u.resident, u.heap, u.disk)
-		atRest[node] = u
+		whenIdle[node] = u
 	}
-	return atRest
+	return whenIdle
 }
 
 func (f *farm) resident(node int) int {

@@ -25,8 +25,8 @@ type size struct {
 	customers     int // so few that the histories of their namespaces are full after a tenth
 	usual, worst  trouble
 	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their end. If they have
-	// megabytes, a rest before each measurement keeps them from hiding a leak.
-	rest time.Duration
+	// megabytes, a pause before each measurement keeps them from hiding a leak.
+	pause time.Duration
 }
 
 // The reports of the worst trouble exceed what the log keeps, so the node that is away needs a snapshot.
@@ -44,7 +44,7 @@ var (
 		customers:     200,
 		usual:         trouble{parcels: 500, reports: 5},
 		worst:         trouble{parcels: 20_000, reports: 3000},
-		rest:          time.Minute,
+		pause:         time.Minute,
 	}
 )
 
@@ -54,7 +54,7 @@ var (
 func TestYear(t *testing.T) {
 	r := startRun(t)
 	r.liveTenth(r.liveWorstTrouble)
-	time.Sleep(r.size.rest)
+	time.Sleep(r.size.pause)
 	limits := map[int]usage{}
 	for node, u := range r.awaitUsage("after a tenth", sameLimits(calmLimits)) {
 		limits[node] = u.withMargins()
@@ -64,7 +64,7 @@ func TestYear(t *testing.T) {
 	for range 9 {
 		r.liveTenth(r.liveUsualTrouble)
 	}
-	time.Sleep(r.size.rest)
+	time.Sleep(r.size.pause)
 	r.awaitUsage("after the year", limits)
 	late := r.recordBytes()
 	t.Logf("without the audit log, the records have %d KiB after a tenth, and %d KiB after the year", early>>10, late>>10)

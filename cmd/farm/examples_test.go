@@ -67,7 +67,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 	}
 	for path := range examples {
 		if verbs[path] == nil && path != "" {
-			t.Errorf("examples of %q, which is no verb", path)
+			t.Errorf("examples of %q, which is not a verb", path)
 		}
 	}
 	const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"

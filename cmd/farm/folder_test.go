@@ -12,7 +12,7 @@ func TestReadingVerbs(t *testing.T) {
 	verbs := verbsByPath(allCommands(), "")
 	for _, path := range readingVerbs {
 		if verbs[path] == nil {
-			t.Errorf("%s is no verb", path)
+			t.Errorf("%s is not a verb", path)
 		}
 	}
 	for _, path := range []string{"set", "exec", "map", "submit"} {

@@ -25,7 +25,7 @@ func TestJobsKeepOutOfFarms(t *testing.T) {
 	before := readFile(t, secret)
 	r := runProcess(t, dir, "", "run", "--out-dir", ".", "--shell", "--", "mkdir .farm; echo other >.farm/secret; echo 1 >result")
 	if r.code == 0 {
-		t.Error("the conflict is no error")
+		t.Error("the conflict is not an error")
 	}
 	wantFile(t, secret, before)
 	wantFile(t, filepath.Join(dir, "result"), "1\n")

@@ -23,8 +23,8 @@ func TestWorkerEnforcesItsOffer(t *testing.T) {
 	awaitReady(t, startNode(t.Context(), t, "", "--no-resources", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
 	startWorker(t, "FARM_WORKER_RESOURCE=gpu=5,7", "--join", ports[0], "--cpus", "4", "--memory", "4GiB")
 	u := newUser(t, "FARM_ADDR="+ports[0])
-	holder := u.want(0, "", "submit", "--detach", "--resource", "gpu=1", "-c", `import ("fmt"; "time"); fmt.Println("begun"); for { time.Sleep(time.Second) }`)
-	await(t, "the first GPU is taken", func() bool { return strings.Contains(u.want(0, "", "logs", holder), "begun") })
+	occupant := u.want(0, "", "submit", "--detach", "--resource", "gpu=1", "-c", `import ("fmt"; "time"); fmt.Println("begun"); for { time.Sleep(time.Second) }`)
+	await(t, "the first GPU is taken", func() bool { return strings.Contains(u.want(0, "", "logs", occupant), "begun") })
 	u.want(0, "2 3072 [7]", "submit", "--cpus", "2", "--memory", "3GiB", "--resource", "gpu=1", "-c", readsResources)
 	if !raceBuild() {
 		const twoGiB = "len(make([]byte, 2<<30)) >> 20"
@@ -33,10 +33,10 @@ func TestWorkerEnforcesItsOffer(t *testing.T) {
 		u.want(exitFailed, "limit 100 MiB; ask for more with --memory", "submit", "--memory", "100MiB", "-c", "len(make([]byte, 400<<20))")
 	}
 	both := u.want(0, "", "submit", "--detach", "--resource", "gpu=2", "-c", readsResources)
-	if attempt := u.want(0, "", "task", "show", "-o", "{{.state}} {{.attempt}}", holder); attempt != "running 1" {
+	if attempt := u.want(0, "", "task", "show", "-o", "{{.state}} {{.attempt}}", occupant); attempt != "running 1" {
 		t.Errorf("the neighbour is %s", attempt)
 	}
-	u.want(0, "", "task", "cancel", holder)
+	u.want(0, "", "task", "cancel", occupant)
 	u.want(0, "0 0 [5 7]", "task", "wait", both)
 }
 

@@ -328,7 +328,7 @@ func (f *optionFarm) testJob(t *testing.T) {
 		succeeds(f.Submit(t.Context(), filled(t, set.without("Unique"), task)))(t)
 		f.checkTask(t, id, set.without("Unique"))
 		if options := succeeds(f.MapOptions(t.Context(), id))(t); options != nil {
-			t.Errorf("a job that is no map has the options %+v", options)
+			t.Errorf("a job that is not a map has the options %+v", options)
 		}
 	})
 }

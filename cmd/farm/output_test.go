@@ -15,15 +15,15 @@ import (
 	"farm/internal/front/console"
 )
 
-// brokenWriter returns an error after room bytes, as a file does.
+// brokenWriter returns an error after capacity bytes, as a file does.
 type brokenWriter struct {
-	room int
-	err  error
+	capacity int
+	err      error
 }
 
 func (w *brokenWriter) Write(b []byte) (int, error) {
-	w.room -= len(b)
-	if w.room < 0 {
+	w.capacity -= len(b)
+	if w.capacity < 0 {
 		return 0, &fs.PathError{Op: "write", Path: "/dev/stdout", Err: w.err}
 	}
 	return len(b), nil

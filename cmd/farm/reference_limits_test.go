@@ -408,7 +408,7 @@ func (c constants) value(folder, name string) (int64, error) {
 	}
 	n, exact := constant.Int64Val(constant.ToInt(v))
 	if !exact {
-		return 0, fmt.Errorf("%s is no integer", name)
+		return 0, fmt.Errorf("%s is not an integer", name)
 	}
 	return n, nil
 }

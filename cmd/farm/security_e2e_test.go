@@ -66,7 +66,7 @@ func TestSecuredFarm(t *testing.T) {
 		return append([]string{"node", "--id", id, "--data", filepath.Join(admin.dir, id), "--listen", ports[i], "--raft", ports[5+i], "--slots", "1", "--join", addrs}, more...)
 	}
 	start := func(i int, more ...string) *runningNode { return startNode(ctx, t, "", nodeArgs(i, more...)[1:]...) }
-	holder := func(token string) user { return newUser(t, "FARM_TOKEN="+token, "FARM_ADDR="+addrs) }
+	bearer := func(token string) user { return newUser(t, "FARM_TOKEN="+token, "FARM_ADDR="+addrs) }
 	dial := func(token string) *tasks.Client {
 		c, err := tasks.Options{Token: token}.Dial(ctx, ports[:3]...)
 		if err != nil {
@@ -89,12 +89,12 @@ func TestSecuredFarm(t *testing.T) {
 	foreign := admin.want(0, "", "secret", "create", "-")
 	guessed, _ := credential.ReadFile(secret)
 	guessed.Secret = credential.NewSecret()
-	holder(foreign).want(exitRefused, "certificate of another farm", "ns", "list")
-	holder(guessed.Text()).want(exitRefused, "does not know this token", "ns", "list")
-	holder(foreign[:90]).want(exitUsage, "typo", "ns", "list")
-	holder(admin.want(0, "", "token", "create")).want(exitRefused, "has the role read", "submit", "-c", "1")
+	bearer(foreign).want(exitRefused, "certificate of another farm", "ns", "list")
+	bearer(guessed.Text()).want(exitRefused, "does not know this token", "ns", "list")
+	bearer(foreign[:90]).want(exitUsage, "typo", "ns", "list")
+	bearer(admin.want(0, "", "token", "create")).want(exitRefused, "has the role read", "submit", "-c", "1")
 	admin.want(0, "", "submit", "--detach", "--id", "late", "--delay", "1h", "-c", "1")
-	holder(admin.want(0, "", "token", "create", "--expires", "2s")).want(exitRefused, "has expired", "task", "wait", "late")
+	bearer(admin.want(0, "", "token", "create", "--expires", "2s")).want(exitRefused, "has expired", "task", "wait", "late")
 
 	t.Log("rotation under load, and a revocation while a stream is open")
 	alice := dial(admin.want(0, "", "token", "create", "--role", "run", "alice"))
@@ -156,8 +156,8 @@ func TestSecuredFarm(t *testing.T) {
 	t.Log("the key of a node replaces a lost token")
 	admin.want(0, "", "logout")
 	admin.want(exitRefused, "needs a token", "audit", "--addr", addrs)
-	rescuer := holder(admin.want(0, "", "secret", "recover", "--data", "n1", "-"))
-	log := holder(rescuer.want(0, "", "token", "create", "--role", "admin")).want(0, "", "audit", "-o", "{{.action}} by {{.by}}")
+	rescuer := bearer(admin.want(0, "", "secret", "recover", "--data", "n1", "-"))
+	log := bearer(rescuer.want(0, "", "token", "create", "--role", "admin")).want(0, "", "audit", "-o", "{{.action}} by {{.by}}")
 	for _, want := range []string{"authority.rotate by admin.", "token.remove by admin.", "node.enroll by node.", "node.remove by admin.", "token.create by node:n1"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the audit log lacks %q:\n%s", want, log)

@@ -25,11 +25,11 @@ func serveSpoiled(t *testing.T, c *tasks.Client, handler string) {
 	var uncalled sync.WaitGroup
 	for name, failure := range map[string]error{handler + "-broken": errors.New("no such module"), handler + "-healthy": nil} {
 		uncalled.Add(1)
-		noteCall := sync.OnceFunc(uncalled.Done)
-		t.Cleanup(noteCall) // after a failure of the test, the other worker must not wait
+		markCalled := sync.OnceFunc(uncalled.Done)
+		t.Cleanup(markCalled) // after a failure of the test, the other worker must not wait
 		mux := tasks.NewMux()
 		tasks.Handle(mux, handler, func(_ context.Context, n int) (int, error) {
-			noteCall()
+			markCalled()
 			uncalled.Wait()
 			return 2 * n, failure
 		})

@@ -114,7 +114,7 @@ func TestWorkerMachine(t *testing.T) {
 	}
 }
 
-// fullPipe returns the end for writing of a pipe that has no room, and that nobody reads.
+// fullPipe returns the end for writing of a pipe that has no space, and that nobody reads.
 func fullPipe(t *testing.T) *os.File {
 	r, w, err := os.Pipe()
 	if err != nil {

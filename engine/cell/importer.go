@@ -48,7 +48,7 @@ func needsVM(path string) bool {
 }
 
 // libraryHooks declares the functions of package coord that the engine's host provides.
-const libraryHooks = `package coord; func wait(cond bool); func waitForRoom(room bool); func notePut(); func noteClose(full bool)`
+const libraryHooks = `package coord; func wait(cond bool); func waitForRoom(room bool); func recordPut(); func recordClose(full bool)`
 
 // LibraryFiles returns the source of package coord as cells use it, by file name.
 func LibraryFiles() map[string]string {

@@ -66,7 +66,7 @@ func endsWithCall(reference ast.Node, around []ast.Node, info *types.Info) bool 
 // forgetfulPackages have functions that keep an argument only in their results.
 var forgetfulPackages = []string{"bytes", "encoding/json", "fmt", "slices", "sort", "strings"}
 
-// keepsNoArgument reports whether an expression is a function of forgetfulPackages whose results have no room for a reference.
+// keepsNoArgument reports whether an expression is a function of forgetfulPackages whose results have no space for a reference.
 func keepsNoArgument(function ast.Expr, info *types.Info) bool {
 	selector, ok := function.(*ast.SelectorExpr)
 	if !ok {

@@ -344,37 +344,37 @@ next:
 			*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{s.len, s.cap}
 		case opAppend8:
 			n := *rtype.At[uint64](nregs, i.c)
-			room := *rtype.At[uint64](nregs, i.c+8)
-			if n == room {
+			capacity := *rtype.At[uint64](nregs, i.c+8)
+			if n == capacity {
 				goto growSlice
 			}
 			p := *rtype.At[rtype.Pointer](pregs, i.b)
 			*rtype.As[uint8](rtype.Add(p, int(n))) = uint8(*rtype.At[uint64](nregs, i.d))
 			*rtype.At[rtype.Pointer](pregs, i.a) = p
 			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = room
+			*rtype.At[uint64](nregs, i.e+8) = capacity
 		case opAppend64:
 			n := *rtype.At[uint64](nregs, i.c)
-			room := *rtype.At[uint64](nregs, i.c+8)
-			if n == room {
+			capacity := *rtype.At[uint64](nregs, i.c+8)
+			if n == capacity {
 				goto growSlice
 			}
 			p := *rtype.At[rtype.Pointer](pregs, i.b)
 			*rtype.As[uint64](rtype.Add(p, int(n)*8)) = *rtype.At[uint64](nregs, i.d)
 			*rtype.At[rtype.Pointer](pregs, i.a) = p
 			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = room
+			*rtype.At[uint64](nregs, i.e+8) = capacity
 		case opAppendPtr:
 			n := *rtype.At[uint64](nregs, i.c)
-			room := *rtype.At[uint64](nregs, i.c+8)
-			if n == room {
+			capacity := *rtype.At[uint64](nregs, i.c+8)
+			if n == capacity {
 				goto growSlice
 			}
 			p := *rtype.At[rtype.Pointer](pregs, i.b)
 			*rtype.As[rtype.Pointer](rtype.Add(p, int(n)*8)) = *rtype.At[rtype.Pointer](pregs, i.d)
 			*rtype.At[rtype.Pointer](pregs, i.a) = p
 			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = room
+			*rtype.At[uint64](nregs, i.e+8) = capacity
 
 		case opAdd:
 			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + *rtype.At[uint64](nregs, i.c)
@@ -925,7 +925,7 @@ enterCallee: // call callee, whose arguments are in place
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
 		if p+callee.needPtrs > len(t.ptrs) || n+callee.needNums > len(t.nums) || t.top+2 > len(t.frames) {
 			t.pc = rtype.Address(ip)
-			t.ensureRoom(callee, p, n)
+			t.ensureRegisters(callee, p, n)
 			goto reload
 		}
 		f.pc = int(rtype.Address(ip)-c.base) + instrSize
@@ -1090,7 +1090,7 @@ func (t *thread) startNextDefer(c *funcCode) int {
 	}
 	f.pc = int(t.pc - c.base) // the same instruction runs the next deferred call
 	p, n := t.frameEnd()
-	t.ensureRoom(c, p, n)
+	t.ensureRegisters(c, p, n)
 	copy(t.ptrs[p:], d.ptrs)
 	copy(t.nums[n:], d.nums)
 	if d.target.code.native != nil {

@@ -88,7 +88,7 @@ func (t *thread) unwind(base int) {
 // function. It calls a native function immediately and returns false.
 func (t *thread) startPanicDefer(d *deferred, p *panicking) bool {
 	firstPtr, firstNum := t.frameEnd()
-	t.ensureRoom(t.frames[t.top].code, firstPtr, firstNum)
+	t.ensureRegisters(t.frames[t.top].code, firstPtr, firstNum)
 	copy(t.ptrs[firstPtr:], d.ptrs)
 	copy(t.nums[firstNum:], d.nums)
 	if d.target.code.native == nil {

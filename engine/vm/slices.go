@@ -223,7 +223,7 @@ func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer
 	if n >= uint64(t.machine.limits.Memory)/uint64(scalarSize[elem.scalars[0].kind]) {
 		panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
 	}
-	p, room := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
+	p, capacity := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
 	at := rtype.Add(p, int(n)*int(scalarSize[elem.scalars[0].kind]))
 	if i.op == opAppendPtr { // in the registers of the other kind, operand d may be beyond the end
 		elem.store(at, rtype.Add(pregs, int(i.d)), nregs)
@@ -231,7 +231,7 @@ func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer
 		elem.store(at, pregs, rtype.Add(nregs, int(i.d)))
 	}
 	*rtype.At[rtype.Pointer](pregs, i.a) = p
-	*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{n + 1, uint64(room)}
+	*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{n + 1, uint64(capacity)}
 }
 
 // compileAppendOne emits append(x, v).

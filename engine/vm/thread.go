@@ -92,9 +92,9 @@ func (t *thread) release() {
 	t.machine.threads.Put(t)
 }
 
-// ensureRoom ensures that the thread has registers for a frame of c that begins at p and n, and for
+// ensureRegisters ensures that the thread has registers for a frame of c that begins at p and n, and for
 // the arguments of its calls.
-func (t *thread) ensureRoom(c *funcCode, p, n int) {
+func (t *thread) ensureRegisters(c *funcCode, p, n int) {
 	if need := p + int(c.frameSize.ptr) + maxCallRegisters; need > len(t.ptrs) {
 		t.checkRegisterLimit(need)
 		ptrs := make([]rtype.Pointer, min(2*need, t.machine.limits.Registers))
@@ -140,7 +140,7 @@ func (t *thread) frameEnd() (p, n int) {
 // push adds a frame for a call whose arguments begin at registers p and n.
 func (t *thread) push(callee target, p, n int) *frame {
 	c := callee.code
-	t.ensureRoom(c, p, n)
+	t.ensureRegisters(c, p, n)
 	if callee.closure != nil {
 		copy(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
 		copy(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
@@ -163,7 +163,7 @@ func (t *thread) call(callee target) {
 	p, n := t.frameEnd()
 	c := callee.code.compiled()
 	if c.native != nil {
-		t.ensureRoom(c, p, n)
+		t.ensureRegisters(c, p, n)
 		pregs, nregs := t.registersAt(p, n)
 		c.native(t, pregs, nregs)
 		return

@@ -9,7 +9,7 @@ import (
 )
 
 // FetchAuthority asks the node at addr for the certificate of the token's authority, and returns it
-// as PEM. With it, standard clients trust the same nodes as the holder of the token.
+// as PEM. With it, standard clients trust the same nodes as the bearer of the token.
 func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error) {
 	raw, err := hosts.Dial(ctx, addr)
 	if err != nil {

@@ -56,10 +56,10 @@ func (a *Authority) Fingerprints() []Fingerprint {
 	return out
 }
 
-// Issue returns a certificate for the holder of a secret. If a is nil, the holder signs it. hosts
+// Issue returns a certificate for the bearer of a secret. If a is nil, the bearer signs it. hosts
 // are names and IP addresses for clients that check them.
-func (a *Authority) Issue(name string, holder Secret, now time.Time, hosts ...string) (*tls.Certificate, error) {
-	key := holder.holderKey()
+func (a *Authority) Issue(name string, bearer Secret, now time.Time, hosts ...string) (*tls.Certificate, error) {
+	key := bearer.bearerKey()
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: name},
 		NotBefore: now.Add(-Backdating), NotAfter: now.Add(Lifetime),
@@ -116,7 +116,7 @@ func SignedBy(chain []*x509.Certificate, authority Fingerprint) bool {
 	return false
 }
 
-// Reasons for which the holder of a token does not trust a node.
+// Reasons for which the bearer of a token does not trust a node.
 var (
 	ErrOpenFarm  = errors.New("the node belongs to an open farm, which has no tokens")
 	ErrOtherFarm = errors.New("the node has the certificate of another farm")

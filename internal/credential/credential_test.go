@@ -68,7 +68,7 @@ func TestHandshake(t *testing.T) {
 		{"replaced authority", newer, must(NewAuthority(NewSecret(), first)), now, ErrOtherFarm},
 		{"other farm", token, other, now, ErrOtherFarm},
 		{"borrowed certificate", token, &Authority{slices.Concat(other.Chain, first.Chain), other.PrivateKey}, now, ErrOtherFarm},
-		{"signed by a node", token, &Authority{must(first.Issue("n", node, now)).Certificate, node.holderKey().Seed()}, now, ErrOtherFarm},
+		{"signed by a node", token, &Authority{must(first.Issue("n", node, now)).Certificate, node.bearerKey().Seed()}, now, ErrOtherFarm},
 		{"open farm", token, nil, now, ErrOpenFarm},
 		{"node two days ahead", token, first, now.Add(48 * time.Hour), nil},
 		{"expired", token, first, now.Add(-Lifetime - time.Hour), ErrDates},

@@ -18,20 +18,20 @@ import (
 	"farm/internal/base/sys/owner"
 )
 
-// A node notes where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The workers of the same user read
-// these notes, also on other hosts with the same home folder, and hide those paths from commands. A note stays when its
+// A node records where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The workers of the same user read
+// these memos, also on other hosts with the same home folder, and hide those paths from commands. A memo stays when its
 // node stops, because the keys stay too.
-const notesFolder = "nodes"
+const memosFolder = "nodes"
 
 const (
-	// MaxOtherNodes is the number of nodes of other farms whose data a worker hides. It takes the newest notes.
+	// MaxOtherNodes is the number of nodes of other farms whose data a worker hides. It takes the newest memos.
 	MaxOtherNodes = 200
-	// notesAge is the time after which a worker reads the notes again, even if their folder seems unchanged.
-	notesAge = 5 * time.Second
+	// memosAge is the time after which a worker reads the memos again, even if their folder seems unchanged.
+	memosAge = 5 * time.Second
 )
 
-// nodeNote is the content of a note. Its paths are real.
-type nodeNote struct {
+// nodeMemo is the content of a memo. Its paths are real.
+type nodeMemo struct {
 	Cluster string   `json:"cluster"`
 	Host    string   `json:"host"`
 	Data    string   `json:"data"`
@@ -41,8 +41,8 @@ type nodeNote struct {
 	written time.Time
 }
 
-// NoteNode tells this user's workers about the data folder of a node, and about the other files and folders with its keys.
-func NoteNode(cluster, data string, secrets []string) error {
+// RegisterNode tells this user's workers about the data folder of a node, and about the other files and folders with its keys.
+func RegisterNode(cluster, data string, secrets []string) error {
 	config, err := ConfigFolder()
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func NoteNode(cluster, data string, secrets []string) error {
 	if !mayCreate(config) {
 		return fmt.Errorf("%s belongs to another user", config)
 	}
-	n := nodeNote{Cluster: cluster, Data: StoredPath(data)}
+	n := nodeMemo{Cluster: cluster, Data: StoredPath(data)}
 	n.Host, _ = os.Hostname() // only removeOutdated needs it
 	if parent := filepath.Dir(n.Data); datafolder.OfLocalFarm(parent) {
 		secrets = append([]string{parent}, secrets...)
@@ -64,13 +64,13 @@ func NoteNode(cluster, data string, secrets []string) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(config, notesFolder)
+	dir := filepath.Join(config, memosFolder)
 	file := filepath.Join(dir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(n.Host+"\x00"+n.Data))))
 	if old, _ := os.ReadFile(file); slices.Equal(old, content) {
 		return nil
 	}
 	removeOutdated(dir, n.Host)
-	return writeNote(file, content)
+	return writeMemo(file, content)
 }
 
 // mayCreate reports whether a path, or the nearest folder above it that exists, belongs to this user. Under sudo, the
@@ -99,17 +99,17 @@ func StoredPath(path string) string {
 
 func isStored(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
 
-// writeNote replaces a note as a whole. It does not wait for the disk, because the next start writes a lost note again.
-func writeNote(file string, content []byte) error {
+// writeMemo replaces a memo as a whole. It does not wait for the disk, because the next start writes a lost memo again.
+func writeMemo(file string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
 	return durable.Replace(file, content)
 }
 
-// removeOutdated removes the notes of a host whose data folders are gone. Those of other hosts can be on their own disks.
+// removeOutdated removes the memos of a host whose data folders are gone. Those of other hosts can be on their own disks.
 func removeOutdated(dir, host string) {
-	for _, n := range readNotes(dir) {
+	for _, n := range readMemos(dir) {
 		if n.Host != host {
 			continue
 		}
@@ -119,21 +119,21 @@ func removeOutdated(dir, host string) {
 	}
 }
 
-// readNotes returns the notes that can be read, the newest first.
-func readNotes(dir string) (notes []nodeNote) {
+// readMemos returns the memos that can be read, the newest first.
+func readMemos(dir string) (memos []nodeMemo) {
 	entries, _ := os.ReadDir(dir) // without the folder there are none
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		n := nodeNote{file: filepath.Join(dir, e.Name()), written: info.ModTime()}
+		n := nodeMemo{file: filepath.Join(dir, e.Name()), written: info.ModTime()}
 		if content, err := os.ReadFile(n.file); err == nil && json.Unmarshal(content, &n) == nil {
-			notes = append(notes, n)
+			memos = append(memos, n)
 		}
 	}
-	slices.SortStableFunc(notes, func(a, b nodeNote) int { return b.written.Compare(a.written) })
-	return notes
+	slices.SortStableFunc(memos, func(a, b nodeMemo) int { return b.written.Compare(a.written) })
+	return memos
 }
 
 // NodePaths are the files and folders with the data and the keys of this user's nodes, as far as this host has them.
@@ -143,8 +143,8 @@ type NodePaths struct {
 	Others []string // of the other farms
 }
 
-// NodeNotes reads the notes of this user's nodes when they have changed. The zero value is ready, and safe for concurrent use.
-type NodeNotes struct {
+// NodeMemos reads the memos of this user's nodes when they have changed. The zero value is ready, and safe for concurrent use.
+type NodeMemos struct {
 	mu      sync.Mutex
 	dir     string
 	cluster string
@@ -154,7 +154,7 @@ type NodeNotes struct {
 }
 
 // Paths returns the present paths. Those of the farm with the given ID are its own.
-func (r *NodeNotes) Paths(cluster string) NodePaths {
+func (r *NodeMemos) Paths(cluster string) NodePaths {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.dir == "" {
@@ -162,22 +162,22 @@ func (r *NodeNotes) Paths(cluster string) NodePaths {
 		if err != nil {
 			return NodePaths{}
 		}
-		r.dir = filepath.Join(config, notesFolder)
+		r.dir = filepath.Join(config, memosFolder)
 	}
 	info, err := os.Stat(r.dir)
 	if err != nil {
 		return r.paths
 	}
-	if cluster != r.cluster || !info.ModTime().Equal(r.changed) || time.Since(r.read) > notesAge {
+	if cluster != r.cluster || !info.ModTime().Equal(r.changed) || time.Since(r.read) > memosAge {
 		r.cluster, r.changed, r.read = cluster, info.ModTime(), time.Now()
-		r.paths = pathsIn(readNotes(r.dir), cluster)
+		r.paths = pathsIn(readMemos(r.dir), cluster)
 	}
 	return r.paths
 }
 
-func pathsIn(notes []nodeNote, cluster string) (p NodePaths) {
+func pathsIn(memos []nodeMemo, cluster string) (p NodePaths) {
 	others := 0
-	for _, n := range notes {
+	for _, n := range memos {
 		switch {
 		case !datafolder.OfNode(n.Data): // it is gone, or on the disk of another host
 		case n.Cluster == cluster:
@@ -192,8 +192,8 @@ func pathsIn(notes []nodeNote, cluster string) (p NodePaths) {
 	return NodePaths{slices.Compact(p.Own), slices.Compact(p.Others)}
 }
 
-// keys returns the paths of a note without the folder of a local farm that may have the user's own files too.
-func (n nodeNote) keys() []string {
+// keys returns the paths of a memo without the folder of a local farm that may have the user's own files too.
+func (n nodeMemo) keys() []string {
 	paths := []string{n.Data}
 	for _, path := range n.Secrets {
 		if path == filepath.Dir(n.Data) && !datafolder.HasLocalName(filepath.Base(path)) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestNotesOfNodes(t *testing.T) {
+func TestMemosOfNodes(t *testing.T) {
 	home := StoredPath(t.TempDir())
 	t.Setenv(ConfigVariable, filepath.Join(home, "config"))
 	at := func(names ...string) (paths []string) {
@@ -22,7 +22,7 @@ func TestNotesOfNodes(t *testing.T) {
 				t.Fatal("cannot create", path)
 			}
 		}
-		if err := NoteNode(cluster, at(data)[0], append(at("a.secret"), "", os.DevNull)); err != nil {
+		if err := RegisterNode(cluster, at(data)[0], append(at("a.secret"), "", os.DevNull)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +32,7 @@ func TestNotesOfNodes(t *testing.T) {
 	if err := os.RemoveAll(at("gone")[0]); err != nil {
 		t.Fatal(err)
 	}
-	var notes NodeNotes
+	var memos NodeMemos
 	for _, c := range []struct {
 		cluster string
 		want    NodePaths
@@ -40,12 +40,12 @@ func TestNotesOfNodes(t *testing.T) {
 		{"a", NodePaths{at("a.secret", "a1"), at("b/n1", "b/running", "b/secret")}},
 		{"b", NodePaths{at("b", "b/n1"), at("a.secret", "a1")}},
 	} {
-		if got := notes.Paths(c.cluster); !reflect.DeepEqual(got, c.want) {
+		if got := memos.Paths(c.cluster); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("farm %s has %v, want %v", c.cluster, got, c.want)
 		}
 	}
 	start("a", "a2")
-	if left := readNotes(at("config/" + notesFolder)[0]); len(left) != 3 {
+	if left := readMemos(at("config/" + memosFolder)[0]); len(left) != 3 {
 		t.Errorf("the notes are %v", left)
 	}
 }

@@ -20,9 +20,9 @@ type Successor struct {
 	err   error
 }
 
-// Note records the error of a call that has named the worker's farm. addr must be an address that the user has
+// Record keeps the error of a call that has named the worker's farm. addr must be an address that the user has
 // given, and err must come from Channel.Explain.
-func (s *Successor) Note(addr string, err error) {
+func (s *Successor) Record(addr string, err error) {
 	if status.Code(err) != codes.FailedPrecondition && !errors.Is(err, ErrOtherFarm) && !errors.Is(err, ErrOpenFarm) {
 		return
 	}

@@ -1,8 +1,8 @@
 // Package credential contains the cryptography of farm's connections: tokens, certificates, the
 // client's side of TLS, and the files in which a user keeps tokens.
 //
-// A token contains a secret from which its holder derives an Ed25519 key, and the fingerprint of
-// the farm's certificate authority. In the TLS handshake the holder first verifies the farm, and
+// A token contains a secret from which its bearer derives an Ed25519 key, and the fingerprint of
+// the farm's certificate authority. In the TLS handshake the bearer first verifies the farm, and
 // then proves that it has the key. The secret never travels, and the farm stores only the
 // fingerprint of the public key.
 package credential
@@ -42,11 +42,11 @@ func (s Secret) derive(purpose string) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(mac.Sum(nil))
 }
 
-func (s Secret) holderKey() ed25519.PrivateKey    { return s.derive("farm holder") }
+func (s Secret) bearerKey() ed25519.PrivateKey    { return s.derive("farm holder") }
 func (s Secret) authorityKey() ed25519.PrivateKey { return s.derive("farm authority") }
 
-// Fingerprint returns the fingerprint by which a farm recognises the holder of the secret.
-func (s Secret) Fingerprint() Fingerprint { return fingerprint(s.holderKey()) }
+// Fingerprint returns the fingerprint by which a farm recognises the bearer of the secret.
+func (s Secret) Fingerprint() Fingerprint { return fingerprint(s.bearerKey()) }
 
 func fingerprint(key ed25519.PrivateKey) Fingerprint {
 	return sha256.Sum256(key.Public().(ed25519.PublicKey))

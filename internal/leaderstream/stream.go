@@ -164,7 +164,7 @@ func (l *Connection) runStream(ctx context.Context) error {
 		m, err := s.Recv()
 		silent := errors.Is(context.Cause(ctx), errSilent)
 		if first {
-			l.noteHello(silent)
+			l.recordHello(silent)
 		}
 		if silent {
 			return errSilent
@@ -189,8 +189,8 @@ func (l *Connection) runStream(ctx context.Context) error {
 	}
 }
 
-// noteHello records whether the first answer of a leader has exceeded its time.
-func (l *Connection) noteHello(slow bool) {
+// recordHello records whether the first answer of a leader has exceeded its time.
+func (l *Connection) recordHello(slow bool) {
 	if slow {
 		l.slowHellos = min(l.slowHellos+1, maxSlowHellos)
 	} else {

@@ -86,7 +86,7 @@ func (s search) first(list []lexeme) (Guard, bool) {
 	return Guard{}, false
 }
 
-// pass notes the names that a statement defines, and reports whether the search can continue after it.
+// pass records the names that a statement defines, and reports whether the search can continue after it.
 func (s search) pass(statement []lexeme) bool {
 	defines := slices.IndexFunc(statement, func(l lexeme) bool { return l.kind == token.DEFINE })
 	if kindAt(statement, 0) == token.VAR {

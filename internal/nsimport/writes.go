@@ -16,7 +16,7 @@ func ListWithWrites(src string) []Spec {
 		return nil
 	}
 	written := map[string]bool{}
-	for _, a := range effectsOf(scan(src)).assigned {
+	for _, a := range sideEffectsOf(scan(src)).assigned {
 		written[a.root] = written[a.root] || a.inside
 	}
 	for i := range list {
@@ -39,7 +39,7 @@ func WrittenByCalls(src string, members func(namespace string) *Members) (namesp
 	for _, im := range List(src) {
 		names[im.Alias] = im.Namespace
 	}
-	for _, c := range effectsOf(scan(src)).calls {
+	for _, c := range sideEffectsOf(scan(src)).calls {
 		name := names[c.root]
 		if name == "" || c.member == "" {
 			continue
@@ -92,7 +92,7 @@ func (k *callCheck) bodyWrites(src string) bool {
 		return false
 	}
 	parameters := identifiers(list[:body])
-	e := effectsOf(list[body:])
+	e := sideEffectsOf(list[body:])
 	global := func(name string) bool { return k.Variables[name] && !e.locals[name] && !parameters[name] }
 	return slices.ContainsFunc(e.assigned, func(a assignment) bool { return global(a.root) || a.inside && parameters[a.root] }) ||
 		slices.ContainsFunc(e.calls, func(c call) bool {
@@ -103,9 +103,9 @@ func (k *callCheck) bodyWrites(src string) bool {
 		})
 }
 
-// effects has the assignments and calls of some code. A local variable that refers to another variable
+// sideEffects has the assignments and calls of some code. A local variable that refers to another variable
 // is replaced by that one.
-type effects struct {
+type sideEffects struct {
 	assigned []assignment
 	calls    []call
 	locals   map[string]bool
@@ -129,8 +129,8 @@ func (c call) last() string {
 
 var changingBuiltins = map[string]bool{"delete": true, "clear": true, "copy": true}
 
-func effectsOf(list []lexeme) effects {
-	e := effects{locals: map[string]bool{}}
+func sideEffectsOf(list []lexeme) sideEffects {
+	e := sideEffects{locals: map[string]bool{}}
 	closing := closingBrackets(list)
 	origins := map[string]call{}
 	var pending []assignment // operands before a comma

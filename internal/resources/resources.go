@@ -22,7 +22,7 @@ const (
 	TiB = 1 << 40
 )
 
-// Limits of one offer or request.
+// Limits of one offer or requirement.
 const (
 	MaxCPUs      = 4096
 	MinMemory    = MiB // unless it is 0
@@ -88,14 +88,14 @@ func (a Amounts) Units() (units int64) {
 	return units
 }
 
-// Covers reports whether an offer has at least the amounts of a request.
-func (a Amounts) Covers(request Amounts) bool {
-	for name, n := range request.Counted {
+// Covers reports whether an offer has at least the amounts of a requirement.
+func (a Amounts) Covers(requirement Amounts) bool {
+	for name, n := range requirement.Counted {
 		if a.Counted[name] < n {
 			return false
 		}
 	}
-	return a.CPUs >= request.CPUs && a.Memory >= request.Memory
+	return a.CPUs >= requirement.CPUs && a.Memory >= requirement.Memory
 }
 
 // Check returns an error if an amount is beyond its limits, or if a name is invalid.

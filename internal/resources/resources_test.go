@@ -39,7 +39,7 @@ func TestCounted(t *testing.T) {
 	}
 }
 
-func TestAttemptsWithoutRequestsFillAllSlots(t *testing.T) {
+func TestAttemptsWithoutRequirementsFillAllSlots(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		offer, slots := Amounts{CPUs: random.Uint32N(9), Memory: random.Int64N(64 * GiB)}, 1+random.IntN(4096)
@@ -59,14 +59,14 @@ func TestSum(t *testing.T) {
 	var sum Sum
 	sum.Add(large)
 	for _, c := range []struct {
-		request Amounts
-		fits    bool
+		requirement Amounts
+		fits        bool
 	}{
 		{Amounts{}, true}, {Amounts{CPUs: 2}, false}, {Amounts{Memory: 7 * GiB}, true}, {Amounts{Memory: 7*GiB + 1}, false},
 		{Amounts{Counted: map[string]uint32{"gpu": 1}}, false},
 	} {
-		if sum.Fits(offer, 4, c.request) != c.fits {
-			t.Errorf("%v: want %v", c.request, c.fits)
+		if sum.Fits(offer, 4, c.requirement) != c.fits {
+			t.Errorf("%v: want %v", c.requirement, c.fits)
 		}
 	}
 	sum.Add(Amounts{})

@@ -1,46 +1,46 @@
 package resources
 
-// WholeCPU is one CPU in the unit of Room.CPU.
+// WholeCPU is one CPU in the unit of Capacity.CPU.
 const WholeCPU = 1_000_000
 
-// Room is an amount of processors and memory that may contain parts of a CPU.
-type Room struct {
+// Capacity is an amount of processors and memory that may contain parts of a CPU.
+type Capacity struct {
 	CPU    int64 // see WholeCPU
 	Memory int64 // bytes
 }
 
 // Share returns the CPUs and the memory with which an attempt counts that does not ask for them: an equal
 // part for each slot, but at most one CPU and 1 GiB. Attempts that ask for nothing therefore fill all slots.
-func Share(offer Amounts, slots int) Room {
+func Share(offer Amounts, slots int) Capacity {
 	n := int64(max(slots, 1))
-	return Room{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
+	return Capacity{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
 }
 
-// Sum adds up the requests of the attempts on one worker. The zero value has no attempts.
+// Sum adds up the requirements of the attempts on one worker. The zero value has no attempts.
 type Sum struct {
 	asked            Amounts
 	noCPUs, noMemory int64 // attempts that count with the share
 }
 
-// Add adds an attempt. Its request may be empty.
-func (s *Sum) Add(request Amounts) { s.change(request, 1) }
+// Add adds an attempt. Its requirement may be empty.
+func (s *Sum) Add(requirement Amounts) { s.change(requirement, 1) }
 
 // Remove is the opposite of Add.
-func (s *Sum) Remove(request Amounts) { s.change(request, -1) }
+func (s *Sum) Remove(requirement Amounts) { s.change(requirement, -1) }
 
-func (s *Sum) change(request Amounts, sign int64) {
-	s.asked.CPUs += uint32(sign) * request.CPUs
-	s.asked.Memory += sign * request.Memory
-	if request.CPUs == 0 {
+func (s *Sum) change(requirement Amounts, sign int64) {
+	s.asked.CPUs += uint32(sign) * requirement.CPUs
+	s.asked.Memory += sign * requirement.Memory
+	if requirement.CPUs == 0 {
 		s.noCPUs += sign
 	}
-	if request.Memory == 0 {
+	if requirement.Memory == 0 {
 		s.noMemory += sign
 	}
-	if len(request.Counted) == 0 { // a loop over no entries takes longer than all the above
+	if len(requirement.Counted) == 0 { // a loop over no entries takes longer than all the above
 		return
 	}
-	for name, n := range request.Counted {
+	for name, n := range requirement.Counted {
 		if s.asked.Counted == nil {
 			s.asked.Counted = map[string]uint32{}
 		}
@@ -56,28 +56,28 @@ func (s *Sum) Asked() Amounts { return s.asked }
 
 // Free returns the CPUs and the memory that the attempts leave of an offer. They can be negative after the
 // offer or the slots have changed.
-func (s *Sum) Free(offer Amounts, slots int) Room {
+func (s *Sum) Free(offer Amounts, slots int) Capacity {
 	share := Share(offer, slots)
-	return Room{
+	return Capacity{
 		CPU:    (int64(offer.CPUs)-int64(s.asked.CPUs))*WholeCPU - s.noCPUs*share.CPU,
 		Memory: offer.Memory - s.asked.Memory - s.noMemory*share.Memory,
 	}
 }
 
-// Fits reports whether the sum stays within an offer if one more attempt with this request is added. The
+// Fits reports whether the sum stays within an offer if one more attempt with this requirement is added. The
 // caller checks that a slot is free.
-func (s *Sum) Fits(offer Amounts, slots int, request Amounts) bool {
-	for name, n := range request.Counted {
+func (s *Sum) Fits(offer Amounts, slots int, requirement Amounts) bool {
+	for name, n := range requirement.Counted {
 		if s.asked.Counted[name]+n > offer.Counted[name] {
 			return false
 		}
 	}
 	need, free := Share(offer, slots), s.Free(offer, slots)
-	if request.CPUs > 0 {
-		need.CPU = int64(request.CPUs) * WholeCPU
+	if requirement.CPUs > 0 {
+		need.CPU = int64(requirement.CPUs) * WholeCPU
 	}
-	if request.Memory > 0 {
-		need.Memory = request.Memory
+	if requirement.Memory > 0 {
+		need.Memory = requirement.Memory
 	}
 	return need.CPU <= free.CPU && need.Memory <= free.Memory
 }

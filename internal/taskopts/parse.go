@@ -25,12 +25,12 @@ func (j *JSON) Values() (*Values, error) {
 		case *time.Duration:
 			var err error
 			if *to, err = ParseDuration(from.String()); err != nil || *to < 0 {
-				return nil, optionError(name, "%.60q is no time such as 90s or 1h30m", from)
+				return nil, optionError(name, "%.60q is not a duration such as 90s or 1h30m", from)
 			}
 		case *time.Time:
 			var err error
 			if *to, err = time.Parse(time.RFC3339, from.String()); err != nil {
-				return nil, optionError(name, "%.60q is no date such as 2030-01-31T12:00:00Z", from)
+				return nil, optionError(name, "%.60q is not a date such as 2030-01-31T12:00:00Z", from)
 			}
 		case *UniqueKey:
 			to.Key = from.String()

@@ -114,15 +114,15 @@ func newSourceOn(b *testing.B, engine string) {
 	}
 }
 
-// roomy allows the large values of these benchmarks.
-var roomy = LoadOptions{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}}
+// highLimits allows the large values of these benchmarks.
+var highLimits = LoadOptions{Limits: ns.Limits{Value: 1 << 30, Delta: 1 << 30}}
 
 // BenchmarkUntouched runs n++ next to a variable of some MB that the cell does not use. The
 // variable must not make the cell slower.
 func BenchmarkUntouched(b *testing.B) {
 	for _, mb := range []int{0, 1, 100} {
 		b.Run(fmt.Sprintf("%dMB", mb), func(b *testing.B) {
-			l := New(roomy)
+			l := New(highLimits)
 			benchRun(b, l, fmt.Sprintf("n := 0\nbig := make([]byte, %d)", mb<<20))
 			for b.Loop() {
 				benchRun(b, l, "n++")
@@ -136,7 +136,7 @@ func BenchmarkUntouched(b *testing.B) {
 func BenchmarkUntouchedRestore(b *testing.B) {
 	for _, mb := range []int{0, 1, 100} {
 		b.Run(fmt.Sprintf("%dMB", mb), func(b *testing.B) {
-			l := New(roomy)
+			l := New(highLimits)
 			benchRun(b, l, fmt.Sprintf("n := 0\nbig := make([]byte, %d)", mb<<20))
 			items := l.Items().Clone()
 			for b.Loop() {
@@ -154,7 +154,7 @@ func BenchmarkUntouchedRestore(b *testing.B) {
 func BenchmarkTouched(b *testing.B) {
 	for _, kb := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprintf("%dKB", kb), func(b *testing.B) {
-			l := New(roomy)
+			l := New(highLimits)
 			benchRun(b, l, fmt.Sprintf("n := 0\nbig := make([]byte, %d)", kb<<10))
 			for b.Loop() {
 				benchRun(b, l, "big[0]++")

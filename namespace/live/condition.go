@@ -13,12 +13,12 @@ import (
 	ns "farm/namespace"
 )
 
-// notes records how the code of a run waits. The code changes it from any goroutine.
-type notes struct {
-	waits     atomic.Bool // it has waited for a false condition
-	passed    atomic.Bool // it has waited for a true one
-	inLibrary atomic.Bool // package coord has found the false condition
-	room      atomic.Bool // that condition is room in a channel
+// waitState records how the code of a run waits. The code changes it from any goroutine.
+type waitState struct {
+	waits       atomic.Bool // it has waited for a false condition
+	passed      atomic.Bool // it has waited for a true one
+	inLibrary   atomic.Bool // package coord has found the false condition
+	channelFull atomic.Bool // that condition is space in a channel
 
 	put, channel, closes atomic.Bool // it has sent a value; used a channel; closed a full one
 	usesTask, usesArgs   atomic.Bool // it has asked for facts that only this task has; for the arguments
@@ -26,7 +26,7 @@ type notes struct {
 
 // wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
 func (s *hostPackages) wait(cond bool) {
-	n := &s.submissions.Load().notes
+	n := &s.submissions.Load().waitState
 	if cond {
 		n.passed.Store(true)
 		return
@@ -44,19 +44,19 @@ func (s *hostPackages) libraryMembers() map[string]any {
 		s.wait(cond)
 	}
 	return map[string]any{
-		"wait":    wait,
-		"notePut": func() { s.submissions.Load().put.Store(true) },
-		"waitForRoom": func(room bool) {
-			n := &s.submissions.Load().notes
+		"wait":      wait,
+		"recordPut": func() { s.submissions.Load().put.Store(true) },
+		"waitForRoom": func(hasSpace bool) {
+			n := &s.submissions.Load().waitState
 			n.channel.Store(true)
-			if !room {
-				n.room.Store(true)
+			if !hasSpace {
+				n.channelFull.Store(true)
 			}
-			wait(room)
+			wait(hasSpace)
 			n.put.Store(true)
 		},
-		"noteClose": func(full bool) {
-			n := &s.submissions.Load().notes
+		"recordClose": func(full bool) {
+			n := &s.submissions.Load().waitState
 			n.channel.Store(true)
 			n.closes.CompareAndSwap(false, full)
 		},
@@ -83,11 +83,11 @@ func (l *Loaded) Condition() nsimport.Condition { return l.condition }
 
 // condition returns the condition of a run that has ended. main is its cell, or nil.
 func (t *tx) condition(main *unit, submitted bool) nsimport.Condition {
-	n, r := &t.submissions.notes, &t.run
+	n, r := &t.submissions.waitState, &t.run
 	if !n.waits.Load() {
 		return nsimport.Condition{Channel: n.channel.Load(), Closes: n.closes.Load()}
 	}
-	c := nsimport.Condition{Room: n.room.Load(), Sent: submitted || n.put.Load()}
+	c := nsimport.Condition{Room: n.channelFull.Load(), Sent: submitted || n.put.Load()}
 	own := scope{name: r.Task.Namespace, env: t.live.env, guests: t.live.guests.byName}
 	if main != nil {
 		own.env = main.Env

@@ -14,8 +14,8 @@ import (
 // After a cell has declared a variable again, pointers and closures keep the old variable. That is Go's rule, but
 // somebody who edits a parameter and runs its cell again expects the opposite, so the cell names them.
 
-// maxNamedHolders is the greatest number of variables that are examined one by one, and named, for an old variable.
-const maxNamedHolders = 10
+// maxNamedReferrers is the greatest number of variables that are examined one by one, and named, for an old variable.
+const maxNamedReferrers = 10
 
 // reportOldVars names the variables that refer to an old variable after a successful run, in the output of the cell.
 func (t *tx) reportOldVars(u *unit) {
@@ -26,16 +26,16 @@ func (t *tx) reportOldVars(u *unit) {
 		if r.Done != "" && !t.inst.vars[r.Done].v.Bool() {
 			continue
 		}
-		if holders := t.holdersOf(r.Old); len(holders) > 0 {
+		if referrers := t.referrersOf(r.Old); len(referrers) > 0 {
 			fmt.Fprintf(t.live.opt.Stderr, "This cell declares a new %[1]s, and a function or pointer in %[2]s keeps the earlier one. "+
-				"To use the new %[1]s there, set %[2]s again. A cell that assigns %[1]s with = changes it for all its users.\n", r.Name, strings.Join(holders, ", "))
+				"To use the new %[1]s there, set %[2]s again. A cell that assigns %[1]s with = changes it for all its users.\n", r.Name, strings.Join(referrers, ", "))
 		}
 	}
 }
 
-// holdersOf returns the variables from which a pointer, slice or closure leads into the memory of an old variable.
+// referrersOf returns the variables from which a pointer, slice or closure leads into the memory of an old variable.
 // It asks the codec, which puts variables that share memory into one unit.
-func (t *tx) holdersOf(old cell.Var) (holders []string) {
+func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 	place := t.inst.vars[old.Name].v
 	// Without its value, the variable shares nothing but its own memory.
 	saved := reflect.New(place.Type()).Elem()
@@ -45,12 +45,12 @@ func (t *tx) holdersOf(old cell.Var) (holders []string) {
 	target := value.Root{Name: old.Name, Type: old.Type, Value: place}
 	candidates := t.sharersOf(target, slices.Sorted(maps.Keys(t.touched)))
 	for i, name := range candidates {
-		if i == maxNamedHolders {
-			return append(holders, "…")
+		if i == maxNamedReferrers {
+			return append(referrers, "…")
 		}
-		holders = append(holders, t.sharersOf(target, []string{name})...)
+		referrers = append(referrers, t.sharersOf(target, []string{name})...)
 	}
-	return holders
+	return referrers
 }
 
 // sharersOf returns those of the named variables that share memory with a root, also through each other.

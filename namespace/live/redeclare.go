@@ -55,7 +55,7 @@ func (l *Loaded) recapturingVars(u *unit) (map[string][]string, error) {
 	if len(u.Recaptured) == 0 {
 		return nil, nil
 	}
-	holders := map[string][]string{}
+	referrers := map[string][]string{}
 	for k, b := range l.items {
 		name, ok := strings.CutPrefix(k, item.VarPrefix)
 		if !ok || !item.HoldsFuncs(b) {
@@ -67,11 +67,11 @@ func (l *Loaded) recapturingVars(u *unit) (map[string][]string, error) {
 		}
 		for _, f := range v.Funcs {
 			if next, ok := u.Recaptured[f]; ok {
-				holders[name] = append(holders[name], next.Vars...)
+				referrers[name] = append(referrers[name], next.Vars...)
 			}
 		}
 	}
-	return holders, nil
+	return referrers, nil
 }
 
 // neededOldVars returns the names of the redeclared variables to which the cell, or a variable that
@@ -81,7 +81,7 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 		return nil, nil
 	}
 	refersTo := map[string][]string{}
-	holders, err := l.recapturingVars(u)
+	referrers, err := l.recapturingVars(u)
 	if err != nil {
 		return nil, err
 	}
@@ -98,8 +98,8 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 			refersTo[n] = append(refersTo[n], r.Name)
 		}
 	}
-	for holder, captured := range holders {
-		sharing, err := l.sharingVars(holder)
+	for referrer, captured := range referrers {
+		sharing, err := l.sharingVars(referrer)
 		if err != nil {
 			return nil, err
 		}
@@ -137,8 +137,8 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 			t.inst.vars[r.Done].clear()
 		}
 	}
-	holders, err := t.live.recapturingVars(u)
-	for name := range holders {
+	referrers, err := t.live.recapturingVars(u)
+	for name := range referrers {
 		if s := t.inst.vars[name]; s != nil {
 			s.item = nil
 		}

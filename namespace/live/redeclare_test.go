@@ -137,9 +137,9 @@ func TestDeclarationMakesANewVariable(t *testing.T) {
 
 // A cell names exactly the variables that keep an old variable. The oracle is their behaviour: these and no others
 // differ from a namespace in which the cell assigns the variable.
-func TestCellNamesTheHoldersOfAnOldVariable(t *testing.T) {
+func TestCellNamesTheReferrersOfAnOldVariable(t *testing.T) {
 	const start = "type T struct{ N int; Data []int }\nt := T{1, []int{1}}\nother := []int{1}\nfunc now() int { return t.N }\n"
-	holders := []struct {
+	referrers := []struct {
 		name, declaration, question string
 		vmOnly                      bool
 	}{
@@ -155,7 +155,7 @@ func TestCellNamesTheHoldersOfAnOldVariable(t *testing.T) {
 		answers := func(change string) (all map[string]string, said string) {
 			s, first := newSession(t, engine), start
 			all = map[string]string{}
-			for _, h := range holders {
+			for _, h := range referrers {
 				if !h.vmOnly || engine == ns.EngineVM {
 					first += h.declaration + "\n"
 					all[h.name] = h.question

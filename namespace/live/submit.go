@@ -13,11 +13,11 @@ import (
 
 // submissions collects the tasks that a run submits. The cell adds them from any goroutine.
 type submissions struct {
-	task    *ns.TaskInfo
-	source  string // source of the running cell
-	sources *subtask.Sources
-	lim     ns.Limits
-	notes   // how the code waits
+	task      *ns.TaskInfo
+	source    string // source of the running cell
+	sources   *subtask.Sources
+	lim       ns.Limits
+	waitState // how the code waits
 	checkpointLink
 	votesToStop atomic.Bool
 

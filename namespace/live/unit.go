@@ -223,8 +223,8 @@ func (l *Loaded) checkStoredFuncs(u *unit, needed map[string]bool) error {
 		case slices.Contains(u.Overwritten, name) && !needed[name] && len(v.Shares) == 0:
 			u.newVars[name] = true
 		default:
-			holders := filterOrAll(append([]string{name}, v.Shares...), u.Before.MayHoldCode)
-			return u.unfit(holders, "%s is changed but %s still holds a function of %[1]s: remove or redefine it first", v.Funcs[i], strings.Join(holders, " or "))
+			referrers := filterOrAll(append([]string{name}, v.Shares...), u.Before.MayHoldCode)
+			return u.unfit(referrers, "%s is changed but %s still holds a function of %[1]s: remove or redefine it first", v.Funcs[i], strings.Join(referrers, " or "))
 		}
 	}
 	return nil
@@ -261,11 +261,11 @@ func (l *Loaded) missingVars(u *unit, needed map[string]bool) ([]string, error) 
 			return nil, err
 		}
 	}
-	holders, err := l.recapturingVars(u)
+	referrers, err := l.recapturingVars(u)
 	if err != nil {
 		return nil, err
 	}
-	others := slices.Sorted(maps.Keys(holders))
+	others := slices.Sorted(maps.Keys(referrers))
 	for _, k := range u.declDelta.Delete {
 		if n, ok := strings.CutPrefix(k, item.VarPrefix); ok {
 			others = append(others, n)

@@ -251,7 +251,7 @@ func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 				continue
 			}
 			r, err := m.parts.Var(v)
-			if err != nil { // the process can lack room for the methods of the type
+			if err != nil { // the process can lack memory for the methods of the type
 				return nil, err
 			}
 			out[n] = r

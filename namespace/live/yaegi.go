@@ -135,7 +135,7 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	returned()
 	unfinished := err != nil && run.Err() != nil
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
-		h.noteUncaught(e.Value)
+		h.recordUncaught(e.Value)
 	}
 	code, exited := h.exitCode()
 	switch panicked := h.goroutinePanic(); {
@@ -155,7 +155,7 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 		err = y.TranslateError(err)
 	}
 	if !unfinished {
-		h.noteSkippedDeferred()
+		h.recordSkippedDeferred()
 	}
 	err = h.refusalOr(err)
 	if err == nil {

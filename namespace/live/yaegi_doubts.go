@@ -12,7 +12,7 @@ import (
 )
 
 // A value without a tag can have each type of its form. Released workers store such values, and most cells that use them
-// are right, so the host cannot refuse them. This file warns where a result rests on such a value.
+// are right, so the host cannot refuse them. This file warns where a result depends on such a value.
 
 // maxDoubts limits the warnings of a run.
 const maxDoubts = 10
@@ -213,11 +213,11 @@ func comparedParts(v reflect.Value) (list []any) {
 	return list
 }
 
-// maxNotedKeys limits the keys without tags that a run remembers.
-const maxNotedKeys = 100_000
+// maxRecordedKeys limits the keys without tags that a run remembers.
+const maxRecordedKeys = 100_000
 
-// meetsTwin notes a key without a tag, and reports whether the run has used an equal key that can have another type.
-// It assumes so for a key that it cannot note.
+// meetsTwin records a key without a tag, and reports whether the run has used an equal key that can have another type.
+// It assumes so for a key that it cannot record.
 func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 	if !isBare(key) {
 		return false
@@ -227,7 +227,7 @@ func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 		switch {
 		case seen:
 			yes = name == "" || name != earlier
-		case len(t.usedKeys) < maxNotedKeys:
+		case len(t.usedKeys) < maxRecordedKeys:
 			t.usedKeys[key] = name
 		default:
 			yes = true

@@ -205,12 +205,12 @@ var stored, row = io.Writer(&Buffer{}), any(Row{1})`
 func TestKeysBeyondTheLimitAreReported(t *testing.T) {
 	h := newInterpreterHost(LoadOptions{})
 	h.table.beginRun()
-	for key := range maxNotedKeys {
+	for key := range maxRecordedKeys {
 		if h.meetsTwin(key, "int") {
 			t.Fatalf("the key %d has a twin", key)
 		}
 	}
-	if h.meetsTwin(0, "int") || !h.meetsTwin(0, "main.C") || !h.meetsTwin(maxNotedKeys, "int") {
+	if h.meetsTwin(0, "int") || !h.meetsTwin(0, "main.C") || !h.meetsTwin(maxRecordedKeys, "int") {
 		t.Error("got wrong doubts with a full list of keys")
 	}
 }

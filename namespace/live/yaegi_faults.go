@@ -34,12 +34,12 @@ func faultRefusal(text string) *ns.NotAllowedError {
 var typeMismatch = regexp.MustCompile(`^reflect\b.*(not assignable to|cannot be converted to|Call(Slice)? (using|with too)|cannot use .* as type|` +
 	`created by MakeFunc|StructOf|Field index out of range|using unaddressable value|unexported field| != )`)
 
-// noteUncaught is notePanic for a panic that ends the run. It takes each unknown panic of package reflect for a fault. A cell
+// recordUncaught is recordPanic for a panic that ends the run. It takes each unknown panic of package reflect for a fault. A cell
 // may recover from those, because some of them stand for a nil pointer.
-func (h *interpreterHost) noteUncaught(v any) {
-	h.notePanic(v)
+func (h *interpreterHost) recordUncaught(v any) {
+	h.recordPanic(v)
 	if text, ok := goPanicValue(v).(string); ok && isPanicOfReflect(text) {
-		h.noteFirst(faultRefusal(text))
+		h.keepFirstRefusal(faultRefusal(text))
 	}
 }
 

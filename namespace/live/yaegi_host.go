@@ -367,7 +367,7 @@ func (h *interpreterHost) goFunc(f func()) {
 // goroutineEnded must be deferred in each goroutine.
 func (h *interpreterHost) goroutineEnded() {
 	r := recover()
-	h.noteUncaught(r)
+	h.recordUncaught(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r != nil {

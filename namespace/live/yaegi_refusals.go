@@ -21,12 +21,12 @@ const (
 	whySkipped   = "the engine yaegi would skip the remaining deferred calls"
 )
 
-// noteRefusal records the first refusal of a run.
-func (h *interpreterHost) noteRefusal(what, why string) {
-	h.noteFirst(&ns.NotAllowedError{What: what, Why: why, Pos: "1:1"})
+// recordRefusal records the first refusal of a run.
+func (h *interpreterHost) recordRefusal(what, why string) {
+	h.keepFirstRefusal(&ns.NotAllowedError{What: what, Why: why, Pos: "1:1"})
 }
 
-func (h *interpreterHost) noteFirst(refusal *ns.NotAllowedError) {
+func (h *interpreterHost) keepFirstRefusal(refusal *ns.NotAllowedError) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.refused == nil {
@@ -36,7 +36,7 @@ func (h *interpreterHost) noteFirst(refusal *ns.NotAllowedError) {
 
 // refuse records a refusal and panics.
 func (h *interpreterHost) refuse(what, why string) {
-	h.noteRefusal(what, why)
+	h.recordRefusal(what, why)
 	panic(what)
 }
 
@@ -90,15 +90,15 @@ func (h *interpreterHost) refuseMissed(v any, iface string, methods ...string) {
 // checkDeferred refuses the panic of a deferred call that other deferred calls follow. v is nil if there is no panic.
 func (h *interpreterHost) checkDeferred(v any) {
 	if v != nil {
-		h.notePanic(v)
+		h.recordPanic(v)
 		h.refuse(fmt.Sprintf("a panic in a deferred call (%s)", panicText(v)), whySkipped)
 	}
 }
 
-// noteSkippedDeferred records a refusal if all code of a run has ended, but some deferred calls have not run.
-func (h *interpreterHost) noteSkippedDeferred() {
+// recordSkippedDeferred records a refusal if all code of a run has ended, but some deferred calls have not run.
+func (h *interpreterHost) recordSkippedDeferred() {
 	if h.goroutinesLeft() == 0 && h.waitingDeferred.Load() > 0 {
-		h.noteRefusal("a panic in a deferred call", whySkipped)
+		h.recordRefusal("a panic in a deferred call", whySkipped)
 	}
 }
 
@@ -119,15 +119,15 @@ func isWrapped(v any) bool { return v != nil && value.IsWrapper(reflect.TypeOf(v
 
 // recovered returns the result of recover.
 func (h *interpreterHost) recovered(v any) any {
-	h.notePanic(v)
+	h.recordPanic(v)
 	return goPanicValue(v)
 }
 
-// notePanic records a refusal if a panic is a fault of yaegi, or comes from a switch, a map or a struct that has compared
+// recordPanic records a refusal if a panic is a fault of yaegi, or comes from a switch, a map or a struct that has compared
 // its wrappers. Only the text of the run-time error names the type.
-func (h *interpreterHost) notePanic(v any) {
+func (h *interpreterHost) recordPanic(v any) {
 	if text, ok := faultText(v); ok {
-		h.noteFirst(faultRefusal(text))
+		h.keepFirstRefusal(faultRefusal(text))
 	}
 	e, ok := goPanicValue(v).(runtime.Error)
 	if !ok {
@@ -137,6 +137,6 @@ func (h *interpreterHost) notePanic(v any) {
 	compared := strings.Contains(text, "uncomparable type") || strings.Contains(text, "unhashable type")
 	ofWrapper := strings.Contains(text, " interp._") || strings.Contains(text, " stdlib._")
 	if compared && ofWrapper {
-		h.noteRefusal(whatCompared, whyCompared)
+		h.recordRefusal(whatCompared, whyCompared)
 	}
 }

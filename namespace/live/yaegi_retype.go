@@ -33,14 +33,14 @@ func (t *tx) warnOfOldForms(u *unit) error {
 		return err
 	}
 	for _, old := range changed {
-		var holders []string
+		var referrers []string
 		for _, name := range slices.Sorted(maps.Keys(forms)) {
 			if slices.ContainsFunc(forms[name], func(rt reflect.Type) bool { return containsForm(rt, old.Type()) }) {
-				holders = append(holders, name)
+				referrers = append(referrers, name)
 			}
 		}
-		if len(holders) > 0 {
-			fmt.Fprintf(t.live.opt.Stderr, text, u.TypeChanges[old.Name()], old.Name(), strings.Join(holders, ", "))
+		if len(referrers) > 0 {
+			fmt.Fprintf(t.live.opt.Stderr, text, u.TypeChanges[old.Name()], old.Name(), strings.Join(referrers, ", "))
 		}
 	}
 	return nil

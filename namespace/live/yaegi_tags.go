@@ -144,8 +144,8 @@ func (h *interpreterHost) mayLackTag(name string, v any) (yes bool) {
 	return yes || embedsStandard || h.omits(name, v)
 }
 
-// noteEntered notes that a value of the named type enters an empty interface.
-func (h *interpreterHost) noteEntered(v any, name string) {
+// recordEntered records that a value of the named type enters an empty interface.
+func (h *interpreterHost) recordEntered(v any, name string) {
 	rt := reflect.TypeOf(v)
 	h.withTags(func(t *tagTable) {
 		if rt == nil || t.entered[rt][name] {
@@ -162,7 +162,7 @@ func (h *interpreterHost) noteEntered(v any, name string) {
 // tagValue returns a value of a type without methods with its tag.
 func (h *interpreterHost) tagValue(v any, name string) any {
 	v = untagged(v)
-	h.noteEntered(v, name)
+	h.recordEntered(v, name)
 	if h.omits(name, v) {
 		return v
 	}
@@ -173,7 +173,7 @@ func (h *interpreterHost) tagValue(v any, name string) any {
 // only a type that declares methods keeps its tag.
 func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, unboxed bool) any {
 	b, _ := openBox(v)
-	h.noteEntered(b.value, name)
+	h.recordEntered(b.value, name)
 	omitted := false
 	h.withTags(func(t *tagTable) { omitted = t.omitted[""] })
 	if omitted && !declaresMethods && !hasText {

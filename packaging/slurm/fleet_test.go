@@ -139,7 +139,7 @@ func testGenerations(u user) {
 		u.Error("the preemption counts against its machine")
 	}
 	workers := u.sh("sort -u ran")
-	if !regexp.MustCompile(`^(first-\d+\n){3,}(last-\d+\n)+$`).MatchString(workers) { // "first" has room for one allocation
+	if !regexp.MustCompile(`^(first-\d+\n){3,}(last-\d+\n)+$`).MatchString(workers) { // "first" has capacity for one allocation
 		u.Errorf("want three generations, and no input on the login machine:\n%s", workers)
 	}
 }

@@ -25,7 +25,7 @@ func testOutage(u user) {
 	}
 }
 
-// Slurm puts all allocations on the machine "sick", which has room for them.
+// Slurm puts all allocations on the machine "sick", which has capacity for them.
 func testOnlyBrokenMachine(u user) {
 	got := u.sh(`farm run --slurm "-J $JOB -p pair -c 2" --retries 1 --backoff 0 --grid n=1..12 -- sh -c '[ $(uname -n) = well ] && echo $0' {n}`)
 	if want := u.sh("seq 12"); got != want {

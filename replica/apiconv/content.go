@@ -50,12 +50,12 @@ func taskDifferences(t *scheduler.TaskRecord, c *scheduler.Submit) []string {
 }
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,
-// and "" otherwise. holder is nil if the farm no longer keeps that task.
-func OtherKeyHolder(holder *scheduler.TaskRecord, c *scheduler.Submit) string {
-	if holder == nil {
+// and "" otherwise. owner is nil if the farm no longer keeps that task.
+func OtherKeyHolder(owner *scheduler.TaskRecord, c *scheduler.Submit) string {
+	if owner == nil {
 		return ""
 	}
-	return kinds.OtherHolder(c.Options.Unique.Key, kinds.HandlerIn(c.Options.Needs), holder.ID, kinds.HandlerIn(holder.Scope().Needs))
+	return kinds.OtherOwner(c.Options.Unique.Key, kinds.HandlerIn(c.Options.Needs), owner.ID, kinds.HandlerIn(owner.Scope().Needs))
 }
 
 // otherJob compares a request with the existing job of the same ID. It returns an error message

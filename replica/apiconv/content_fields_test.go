@@ -66,7 +66,7 @@ func TestEachFieldIsComparedForARepeatedID(t *testing.T) {
 		}
 	}
 	for name := range unused {
-		t.Errorf("notCompared has %s, which is no field", name)
+		t.Errorf("notCompared has %s, which is not a field", name)
 	}
 }
 

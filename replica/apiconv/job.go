@@ -85,13 +85,13 @@ func AddWork(s *scheduler.State, v *api.Job) {
 	if h := v.Spec.GetHere(); h != nil {
 		h.Env = nil // it can be large
 	}
-	room := maxListedArgv
+	remaining := maxListedArgv
 	for i, arg := range v.Spec.GetArgv() {
-		if len(arg) >= room {
-			v.Spec.Argv = append(v.Spec.Argv[:i], strings.ToValidUTF8(arg[:room], "")+"...")
+		if len(arg) >= remaining {
+			v.Spec.Argv = append(v.Spec.Argv[:i], strings.ToValidUTF8(arg[:remaining], "")+"...")
 			break
 		}
-		room -= len(arg) + 1
+		remaining -= len(arg) + 1
 	}
 }
 

@@ -55,7 +55,7 @@ func checkKind(s *api.Submit) error {
 func checkProcess(k *kinds.Kind, s *api.Submit) error {
 	for _, need := range kinds.GrantsIn(s.Needs) {
 		if _, ok := kinds.GrantOf(need); !ok {
-			return fmt.Errorf("the task needs %s, which is no valid grant: use network, read:NAME or write:NAME", names.Quote(need))
+			return fmt.Errorf("the task needs the invalid grant %s: use network, read:NAME or write:NAME", names.Quote(need))
 		}
 	}
 	switch w := s.Work; {

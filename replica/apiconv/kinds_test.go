@@ -32,7 +32,7 @@ func TestMistakesInProgramsAndCommands(t *testing.T) {
 		"can have only one":                         {Kind: "program", Work: &api.Work{Call: "F", Inputs: two, KeepFiles: true}},
 		"no valid manifest":                         {Kind: "program", Work: &api.Work{}, Attached: &api.Attachments{Program: []*api.Executable{{Arch: "amd64"}}}},
 		"invalid input files":                       {Kind: "program", Work: &api.Work{}, Attached: &api.Attachments{Input: &api.Manifest{}}},
-		"no valid grant":                            {Kind: "program", Work: &api.Work{}, Needs: []string{"grant:read:.."}},
+		"invalid grant":                             {Kind: "program", Work: &api.Work{}, Needs: []string{"grant:read:.."}},
 		"needs a command line":                      {Kind: "command", Work: &api.Work{}},
 		"NUL byte":                                  {Kind: "command", Work: &api.Work{Argv: []string{"a\x00"}}},
 		"does not call that handler":                {Kind: "command", Work: &api.Work{Argv: []string{"a"}}, Needs: []string{"handler:h"}},

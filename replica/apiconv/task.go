@@ -59,12 +59,12 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	return v
 }
 
-// Outcome returns the stored form of a report's outcome. A batch gets its duration, if there is room,
+// Outcome returns the stored form of a report's outcome. A batch gets its duration, if there is space,
 // because a map chooses the size of its next batches by it.
 func Outcome(c *api.Complete) ([]byte, error) {
-	const room = 16 // bytes for the field
+	const fieldBytes = 16 // bytes for the field
 	b, err := proto.Marshal(c.Outcome)
-	if err != nil || len(c.Outcome.GetResults()) == 0 || len(b)+room > scheduler.MaxOutcome {
+	if err != nil || len(c.Outcome.GetResults()) == 0 || len(b)+fieldBytes > scheduler.MaxOutcome {
 		return b, err
 	}
 	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: c.Took})

@@ -97,7 +97,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 		list, first, size := &api.TaskList{}, q.First, 0
 		t, work := mapTask(s, q.Job, first)
 		if t == nil && job.Sealed && (first < job.Inputs || first == 0 && job.Total > 0) {
-			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is no map", first)
+			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", first)
 		}
 		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
 			v := Task(t)

@@ -49,7 +49,7 @@ type logState struct {
 // step is a write to the log store, as raft makes it, and its effect on the content.
 type step struct {
 	do     func(*guard) error // if nil, the store is closed and opened again
-	effect func(*logState)
+	change func(*logState)
 }
 
 func storeEntries(from, to uint64, size int) step {
@@ -91,7 +91,7 @@ var shrinkFile = step{
 	func(*logState) {},
 }
 
-var reopen = step{effect: func(*logState) {}}
+var reopen = step{change: func(*logState) {}}
 
 func entriesOfSize(from, to uint64, size int) []*raft.Log {
 	var logs []*raft.Log
@@ -154,7 +154,7 @@ func perform(dir, kind string, steps []step, mark func(string)) error {
 func stateAfter(steps []step, n int) *logState {
 	s := &logState{entries: map[uint64]int{}}
 	for _, step := range steps[:min(n, len(steps))] {
-		step.effect(s)
+		step.change(s)
 	}
 	return s
 }
@@ -207,7 +207,7 @@ func checkRecovery(dir, kind string, steps []step, done int) error {
 		if err := s.do(g); err != nil {
 			return errors.Join(err, g.Close())
 		}
-		s.effect(state)
+		s.change(state)
 	}
 	if err := g.Close(); err != nil {
 		return err

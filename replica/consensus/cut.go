@@ -90,7 +90,7 @@ func (r *Raft) cutLog() error {
 	// The entry at the index of the state stays, because the message after a snapshot names its term.
 	allowed := min(state.Index, last, r.outbound.oldestNeeded()) - 1
 	if s, ok := r.folder.store.(*boltStore); ok && s.fileBytes() > boltFactor*limits.keep+boltSlack {
-		if rest := r.log.bytes(allowed, math.MaxUint64); rest <= boltCopy && free > rest+boltCopy {
+		if unread := r.log.bytes(allowed, math.MaxUint64); unread <= boltCopy && free > unread+boltCopy {
 			return r.shrinkBolt(s, allowed)
 		}
 	}
@@ -115,16 +115,16 @@ func (r *Raft) releaseFollowers(hold uint64) {
 	}
 }
 
-// spoolTransfers moves snapshots to files if the writes overtake them. The files get at most room
+// spoolTransfers moves snapshots to files if the writes overtake them. The files get at most spare
 // bytes.
-func (r *Raft) spoolTransfers(room uint64) {
+func (r *Raft) spoolTransfers(spare uint64) {
 	for _, n := range r.outbound.transfers() {
-		rest := uint64(n.snapshot.rest.Load())
-		overtaken := r.log.bytes(n.index, math.MaxUint64) >= max(rest, r.config.hooks.keptBytes)/spoolShare
-		if !overtaken || rest > room {
+		unread := uint64(n.snapshot.unread.Load())
+		overtaken := r.log.bytes(n.index, math.MaxUint64) >= max(unread, r.config.hooks.keptBytes)/spoolShare
+		if !overtaken || unread > spare {
 			continue
 		}
-		room -= rest
+		spare -= unread
 		if !n.snapshot.spooling.Swap(true) {
 			r.loops.Go(func() { n.snapshot.spool(r.config.Dir) })
 		}

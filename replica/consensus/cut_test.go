@@ -212,7 +212,7 @@ func TestFollowerCatchesUpDuringLargeWrites(t *testing.T) {
 		leader, follower, snapshots, resume := behindTheLog(t, kind)
 		leader.write(t, 24, testKept/8)
 		eventually(t, "the snapshot to move to a file", func() bool {
-			return len(spools(leader)) == 1 && leader.outbound.transfers()[0].snapshot.rest.Load() == 0
+			return len(spools(leader)) == 1 && leader.outbound.transfers()[0].snapshot.unread.Load() == 0
 		})
 		resume()
 		leader.write(t, 4, testKept/8)

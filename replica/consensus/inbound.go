@@ -130,7 +130,7 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 	req.PrevLogEntry, req.PrevLogTerm = 0, 0 // raft compares nothing
 }
 
-// passSnapshot passes a snapshot to raft if this node needs it and has room for it. A node that has
+// passSnapshot passes a snapshot to raft if this node needs it and has space for it. A node that has
 // the snapshot's last entry confirms the snapshot, and keeps its state and its log.
 func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	free, _ := in.space()

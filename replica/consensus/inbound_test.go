@@ -174,7 +174,7 @@ func TestLeaderIsBehindTheCutOfAFollower(t *testing.T) {
 	})
 }
 
-func TestSnapshotNeedsRoom(t *testing.T) {
+func TestSnapshotNeedsDiskSpace(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		m := openMachine(t)
 		l, _ := newScriptedLeader(t, func(c *Config) {

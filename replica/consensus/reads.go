@@ -12,7 +12,7 @@ import (
 // A round ends when a majority of the voters has accepted a message that this leader sent in its
 // current term after the round began. When they accepted it, these voters had not voted in a later
 // term. So no later leader had committed anything before the round began. Everything that this
-// leader and its predecessors had committed is at or below the commit index that the round notes
+// leader and its predecessors had committed is at or below the commit index that the round records
 // at its start, because this leader has applied an entry of its own term.
 //
 // VerifyLeader only triggers the heartbeats. Its result is ignored, because it also counts answers

@@ -119,7 +119,7 @@ func TestRoundFailsIfItsTermEndsWhileItLooks(t *testing.T) {
 
 // A read reads the commit index before its round begins, so that it does not wait for later
 // entries.
-func TestRoundNotesTheCommitIndexFirst(t *testing.T) {
+func TestRoundRecordsTheCommitIndexFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScripted(t)
 		begin := s.reads.beginRound

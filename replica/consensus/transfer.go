@@ -24,7 +24,7 @@ var errAbandoned = errors.New("consensus: the leader has given up this snapshot"
 // the disk, and close the snapshot.
 type transfer struct {
 	source   io.Reader
-	rest     atomic.Int64 // bytes that are still in source
+	unread   atomic.Int64 // bytes that are still in source
 	spooling atomic.Bool  // somebody has decided to call spool
 
 	mu            sync.Mutex
@@ -35,7 +35,7 @@ type transfer struct {
 
 func newTransfer(source io.Reader, size int64) *transfer {
 	t := &transfer{source: source}
-	t.rest.Store(size)
+	t.unread.Store(size)
 	return t
 }
 
@@ -57,7 +57,7 @@ func (t *transfer) readSource(p []byte) (n int, err error) {
 		return 0, t.err
 	}
 	n, err = t.source.Read(p)
-	t.rest.Add(-int64(n))
+	t.unread.Add(-int64(n))
 	if err != nil {
 		t.end(err)
 	}

@@ -113,7 +113,7 @@ func TestStreamRefusesTooManyConnections(t *testing.T) {
 	}
 	_ = last.Close()
 	dial()
-	<-accepted // the closed connection has made room for this one
+	<-accepted // the closed connection has made space for this one
 }
 
 type recorder struct {

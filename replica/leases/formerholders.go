@@ -14,8 +14,8 @@ import (
 // returns within that time needs only its changes.
 const formerCopyTime = 10 * time.Second
 
-// noteHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
-func (r *Roster) noteHolder(holder *Session, n *scheduler.NamespaceRecord) {
+// recordHolder records that a worker has got a task of a namespace, so that all other copies are former ones.
+func (r *Roster) recordHolder(holder *Session, n *scheduler.NamespaceRecord) {
 	if n == nil {
 		return
 	}
@@ -25,8 +25,8 @@ func (r *Roster) noteHolder(holder *Session, n *scheduler.NamespaceRecord) {
 	}
 	for _, x := range r.sessions { // the order does not matter
 		_, hasCopy := x.versions[n.Name]
-		_, noted := x.formerCopies[n.Name]
-		if x != holder && hasCopy && !noted {
+		_, isRecorded := x.formerCopies[n.Name]
+		if x != holder && hasCopy && !isRecorded {
 			x.formerCopies[n.Name] = x.lastMessage
 		}
 	}

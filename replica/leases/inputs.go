@@ -21,8 +21,8 @@ import (
 // keyOfWords matches a key of JSON that has several words.
 var keyOfWords = regexp.MustCompile(`"(\pL[\pL\pN]*[-_. (][^"\\]*)"\s*:`)
 
-// noteUnconverted remembers a key that the worker may ignore in the inputs of an assignment.
-func (x *Session) noteUnconverted(s *scheduler.State, a *api.Assign) {
+// recordUnconverted remembers a key that the worker may ignore in the inputs of an assignment.
+func (x *Session) recordUnconverted(s *scheduler.State, a *api.Assign) {
 	if x.hasHandlers || a.Kind != "" || convertsInputs(s, s.Worker(x.worker)) {
 		return
 	}
@@ -40,7 +40,7 @@ func (x *Session) noteUnconverted(s *scheduler.State, a *api.Assign) {
 	}
 }
 
-// maxCheckedKeys is the number of keys in one input that noteUnconverted seeks in the source.
+// maxCheckedKeys is the number of keys in one input that recordUnconverted seeks in the source.
 const maxCheckedKeys = 100
 
 // convertsInputs reports whether a worker certainly converts inputs. w can be nil.
@@ -53,7 +53,7 @@ func convertsInputs(s *scheduler.State, w *scheduler.Worker) bool {
 	return isOfNewNode || slices.Contains(w.Has, kinds.LevelCapability(level))
 }
 
-// withInputNotice adds the notice about an unconverted key to the stored outcome of a task, if there is room.
+// withInputNotice adds the notice about an unconverted key to the stored outcome of a task, if there is space.
 func (x *Session) withInputNotice(task string, outcome []byte) []byte {
 	key, ok := x.unconverted.Load(task)
 	if !ok {

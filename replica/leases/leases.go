@@ -140,7 +140,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 		case scheduler.Assigned, scheduler.Resumed: // the Hello that has resumed an attempt can be older than this session
 			if t := e.Task.LiveAttempt(e.Attempt); t != nil { // the same entry may have revoked the attempt
 				x.assign(s, t)
-				r.noteHolder(x, s.Namespace(t.Home()))
+				r.recordHolder(x, s.Namespace(t.Home()))
 				if t.Cancelling { // it was revoked with an earlier task of its namespace before it could stop
 					x.stop(t.ID, t.Attempt)
 				}
@@ -250,7 +250,7 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
 		formerCopies: map[string]time.Time{}}
-	r.noteEarly(s, w)
+	r.addEarly(s, w)
 	x.early = r.early
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
@@ -314,7 +314,7 @@ type Session struct {
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
 
-	unconverted sync.Map // by task, for Commands: see noteUnconverted
+	unconverted sync.Map // by task, for Commands: see recordUnconverted
 
 	sessionPatience
 }
@@ -335,7 +335,7 @@ const maxIsolation = 256
 // RecordMessage records the facts in a message of the worker. Commands returns the commands for it.
 func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	x.lastMessage = now
-	x.noteTrouble(now, m.Unanswered)
+	x.recordTrouble(now, m.Unanswered)
 	x.recordBegun(m.Began)
 	for _, ns := range m.Forgot {
 		delete(x.versions, ns)
@@ -568,7 +568,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	} else if t.Namespace != "" {
 		a.Receivers = receiversOf(s.DeploymentOf(t.Namespace))
 	}
-	x.noteUnconverted(s, a)
+	x.recordUnconverted(s, a)
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}
@@ -648,7 +648,7 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 		}
 		out = append(out, d)
 	}
-	for _, d := range out { // the encoded results get only the room that the JSON has left
+	for _, d := range out { // the encoded results get only the space that the JSON has left
 		if size+len(d.Encoded) > MaxDependencyBytes {
 			d.Encoded = nil
 		}

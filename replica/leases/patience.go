@@ -308,13 +308,13 @@ func (v *review) recordTime() {
 // the process of a worker ends. But a worker also closes a connection on which it hears nothing, so
 // HungUp has no effect after recent trouble.
 func (x *Session) HungUp(now time.Time) {
-	x.noteTrouble(now, false)
+	x.recordTrouble(now, false)
 	x.hungUp = now.Sub(x.troubledAt) > x.lease
 }
 
-// noteTrouble records whether messages were missing until now, in either direction. The leader may have
+// recordTrouble records whether messages were missing until now, in either direction. The leader may have
 // stood still itself, so the gap includes suspensions.
-func (x *Session) noteTrouble(now time.Time, unanswered bool) {
+func (x *Session) recordTrouble(now time.Time, unanswered bool) {
 	if unanswered || now.Sub(x.lastContact) >= x.lease/3 {
 		x.troubledAt = now
 	}
@@ -328,7 +328,7 @@ type sessionPatience struct {
 	granted     bool                   // the worker knows that the state has its patience
 	resent      []scheduler.AttemptRef // attempts that the worker lacked when it connected
 	lastContact time.Time              // like lastMessage, but a suspension does not move it
-	troubledAt  time.Time              // see noteTrouble
+	troubledAt  time.Time              // see recordTrouble
 	hungUp      bool                   // the worker's process has ended
 }
 

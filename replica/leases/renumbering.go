@@ -20,8 +20,8 @@ func isEarly(w *scheduler.Worker) bool {
 	return isMachine && !slices.Contains(w.Has, kinds.LevelCapability(renumberingLevel))
 }
 
-// noteEarly adds a worker that connects. The first call of a leadership also adds the workers that have not connected yet.
-func (r *Roster) noteEarly(s *scheduler.State, connecting *scheduler.Worker) {
+// addEarly adds a worker that connects. The first call of a leadership also adds the workers that have not connected yet.
+func (r *Roster) addEarly(s *scheduler.State, connecting *scheduler.Worker) {
 	workers := []*scheduler.Worker{connecting}
 	if r.early == nil {
 		r.early, workers = earlyWorkers{}, s.Workers()

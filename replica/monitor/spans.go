@@ -78,13 +78,13 @@ func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
 	now, wall := max(t.logTime(), s.Clock), time.Now()
 	// One entry can end all tasks of a job. The state must not stay locked for spans that the
 	// queue would drop.
-	room := t.queue
+	remaining := t.queue
 	export := func(e *taskEvent, op string, from, to int64) {
-		if room == 0 {
+		if remaining == 0 {
 			return
 		}
 		if origin := t.origin(s, e.task); origin.IsSampled() {
-			room--
+			remaining--
 			t.export(origin, e, op, wall.Add(time.Duration(from-now)), wall.Add(time.Duration(to-now)))
 		}
 	}

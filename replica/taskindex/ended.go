@@ -14,7 +14,7 @@ import (
 // part has the tasks that had ended by then. Each page of the first part begins with the tasks that have ended since
 // the previous page without having had their turn.
 
-// searchLiveAndEnded searches the first part, and moves the cursor to the second one if the page has room.
+// searchLiveAndEnded searches the first part, and moves the cursor to the second one if the page has space.
 func (q *searcher) searchLiveAndEnded() {
 	e := &q.cursor.ended
 	if e.at.id != "" {
@@ -52,7 +52,7 @@ func (q *searcher) eachEnded(below place, visit func(*scheduler.State, place) (w
 func (q *searcher) passEnded() {
 	e := &q.cursor.ended
 	q.eachEnded(e.at, func(s *scheduler.State, p place) (work int, more bool) {
-		if !q.hasRoom() {
+		if !q.fitsOnPage() {
 			return 0, false
 		}
 		e.at = p

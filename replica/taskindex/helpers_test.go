@@ -102,7 +102,7 @@ func (f *indexedState) report(id, cause string) *scheduler.Complete {
 	return c
 }
 
-// run submits a task and ends it. A worker must have room for it.
+// run submits a task and ends it. A worker must have capacity for it.
 func (f *indexedState) run(id, cause string, o scheduler.TaskOptions) {
 	f.apply(submit(id, o))
 	f.apply(f.report(id, cause))

@@ -135,8 +135,8 @@ func (h randomHistory) scan(token *scheduler.Token) (out []scannedTask) {
 
 func (t scannedTask) matches(q *api.SearchTasks) bool {
 	l, at := q.List, cmp.Or(t.Finished, t.Submitted)
-	members := map[string][]string{"a": {"a"}, "*": {"a", "b"}, "b,c{0..3}": {"b"}}
-	if l.Namespace != "" && !slices.Contains(members[l.Namespace], t.Namespace) {
+	namespacesOf := map[string][]string{"a": {"a"}, "*": {"a", "b"}, "b,c{0..3}": {"b"}}
+	if l.Namespace != "" && !slices.Contains(namespacesOf[l.Namespace], t.Namespace) {
 		return false
 	}
 	for _, pair := range [][2]string{{l.State, t.State}, {l.Queue, t.Queue}, {l.Key, t.Key}, {l.Job, t.Job},

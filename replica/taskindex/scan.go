@@ -112,7 +112,7 @@ func (sc *scan) hasNamespaces(b *block, r *row) bool {
 	return sc.filter.hasNamespaces(unpooled(c.scope, b.namespaces(r)))
 }
 
-// spend counts the work up to a row, and reports whether the step has room for more.
+// spend counts the work up to a row, and reports whether the step may continue.
 func (sc *scan) spend(work int, b *block, last *row) bool {
 	sc.work += work
 	if sc.work >= stepWork {

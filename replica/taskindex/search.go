@@ -62,9 +62,9 @@ func (q *searcher) open() bool { return q.err == nil && q.list.Next == "" }
 // needsTasks reports whether the index alone cannot answer the request.
 func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.readsErrors() }
 
-// hasRoom reports whether the page has room for a task that the search has found. If not, it ends
+// fitsOnPage reports whether the page has space for a task that the search has found. If not, it ends
 // the page.
-func (q *searcher) hasRoom() bool {
+func (q *searcher) fitsOnPage() bool {
 	if len(q.list.Tasks) == q.limit || q.list.Examined == MaxExamined || q.bytes >= apiconv.MaxListBytes || q.work >= maxPageWork {
 		q.list.Next = q.cursor.String()
 	}
@@ -106,7 +106,7 @@ func (q *searcher) searchFinished() {
 }
 
 func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bool) {
-	if !q.hasRoom() {
+	if !q.fitsOnPage() {
 		return 0, false
 	}
 	t := s.Task(p.id)
@@ -193,7 +193,7 @@ func (q *searcher) visitOrders(orders []uint64) {
 }
 
 func (q *searcher) visitLive(s *scheduler.State, t *scheduler.TaskRecord, reasons scheduler.WaitReasons) bool {
-	if q.filter.hasLive(t, reasons) && q.hasRoom() {
+	if q.filter.hasLive(t, reasons) && q.fitsOnPage() {
 		q.add(s, t)
 		q.cursor.order = t.Order
 	}

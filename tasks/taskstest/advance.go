@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// restPoll is the time between two looks at workers that are not at rest.
-	restPoll = time.Millisecond
-	// maxUnrest is the longest real time for which advance waits at one time of the clock. Tasks that repeat without
-	// a pause never let the workers rest.
-	maxUnrest = 30 * time.Second
+	// quiescencePoll is the time between two looks at workers that are not quiescent.
+	quiescencePoll = time.Millisecond
+	// maxBusyTime is the longest real time for which advance waits at one time of the clock. Tasks that repeat without
+	// a pause never let the workers become quiescent.
+	maxBusyTime = 30 * time.Second
 )
 
 // clock moves the time of a node and of the workers in its process.
@@ -22,8 +22,8 @@ type clock struct {
 	node *memnode.Node
 
 	advancing   chan struct{}                  // holds a token during advance, and guards the fields below
-	restless    bool                           // the workers have not come to rest within maxUnrest
-	remoteSince map[timeskip.Attempt]time.Time // when atRest first saw each attempt of a worker in another process
+	staysBusy   bool                           // the workers have not become quiescent within maxBusyTime
+	remoteSince map[timeskip.Attempt]time.Time // when isQuiescent first saw each attempt of a worker in another process
 }
 
 func newClock(node *memnode.Node) *clock {
@@ -31,15 +31,15 @@ func newClock(node *memnode.Node) *clock {
 }
 
 // advance sets the clock forward by d. It stops at each time at which the farm or a worker has something to do, and
-// lets the workers come to rest there.
+// lets the workers become quiescent there.
 func (c *clock) advance(d time.Duration) {
 	c.advancing <- struct{}{}
 	defer func() { <-c.advancing }()
-	c.restless = false
+	c.staysBusy = false
 	end := c.node.Now() + int64(d)
 	for last := false; !last; {
 		var step time.Duration
-		c.whenAtRest(func(s *scheduler.State) {
+		c.whenQuiescent(func(s *scheduler.State) {
 			last = c.node.Now() >= end
 			step = time.Duration(max(c.nextDue(s, end)-c.node.Now(), 0))
 			for _, w := range localWorkers(s) {
@@ -51,7 +51,7 @@ func (c *clock) advance(d time.Duration) {
 			return // the farm is closed
 		}
 	}
-	c.whenAtRest(func(*scheduler.State) {})
+	c.whenQuiescent(func(*scheduler.State) {})
 }
 
 // nextDue returns the next time at which something is due, but at most end.
@@ -84,12 +84,12 @@ func localWorker(w *scheduler.Worker) timeskip.Worker {
 	return timeskip.Find(timeskip.ID{Name: w.ID, Incarnation: w.Incarnation})
 }
 
-// whenAtRest calls fn with a state in which all workers are at rest, or with any state once they are restless.
-func (c *clock) whenAtRest(fn func(*scheduler.State)) {
-	for began := time.Now(); ; c.restless = time.Since(began) > maxUnrest {
+// whenQuiescent calls fn with a state in which all workers are quiescent, or with any state once staysBusy is set.
+func (c *clock) whenQuiescent(fn func(*scheduler.State)) {
+	for began := time.Now(); ; c.staysBusy = time.Since(began) > maxBusyTime {
 		called := false
 		c.node.View(func(s *scheduler.State) {
-			called = c.restless || c.atRest(s)
+			called = c.staysBusy || c.isQuiescent(s)
 			if called {
 				fn(s)
 			}
@@ -99,15 +99,15 @@ func (c *clock) whenAtRest(fn func(*scheduler.State)) {
 		}
 		select {
 		case <-c.node.Changed():
-		case <-time.After(restPoll):
+		case <-time.After(quiescencePoll):
 		}
 	}
 }
 
-// atRest reports whether all workers are at rest. A worker in another process is at rest when it has had each of
+// isQuiescent reports whether all workers are quiescent. A worker in another process is quiescent when it has had each of
 // its attempts for timeskip.Wait.
-func (c *clock) atRest(s *scheduler.State) bool {
-	rests := true
+func (c *clock) isQuiescent(s *scheduler.State) bool {
+	quiescent := true
 	remote := map[timeskip.Attempt]bool{}
 	for _, w := range s.Workers() {
 		view := timeskip.View{Slots: int(w.Slots), Attempts: map[timeskip.Attempt]bool{}}
@@ -115,7 +115,7 @@ func (c *clock) atRest(s *scheduler.State) bool {
 			view.Attempts[timeskip.Attempt{Task: t.ID, Number: t.Attempt}] = t.Cancelling
 		}
 		if local := localWorker(w); local != nil {
-			rests = rests && local.AtRest(view)
+			quiescent = quiescent && local.IsQuiescent(view)
 		} else {
 			maps.Copy(remote, view.Attempts)
 		}
@@ -128,7 +128,7 @@ func (c *clock) atRest(s *scheduler.State) bool {
 		if c.remoteSince[a].IsZero() {
 			c.remoteSince[a] = time.Now()
 		}
-		rests = rests && time.Since(c.remoteSince[a]) >= timeskip.Wait
+		quiescent = quiescent && time.Since(c.remoteSince[a]) >= timeskip.Wait
 	}
-	return rests
+	return quiescent
 }

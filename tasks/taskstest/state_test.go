@@ -216,7 +216,7 @@ func TestSubtaskWhoseKeyIsHeld(t *testing.T) {
 	waiting := tasks.Task{Unique: tasks.Unique{Key: "3"}, Delay: time.Hour}
 	_, err := s.c.SubmitMany(t.Context(), []tasks.Task{side.With(key(1)).Task(0), step.With(key(2)).Task(0), step.With(waiting).Task(0)})
 	s.must(err)
-	s.Advance(time.Minute) // the first two holders expire
+	s.Advance(time.Minute) // the first two owners expire
 	for i := range 4 {     // the last key goes to the first subtask
 		parent := s.after(0, step.Task(i+1))
 		s.must(parent.Err())

@@ -150,9 +150,9 @@ func deferCheck(function string, pos token.Pos) ast.Stmt {
 	return &ast.DeferStmt{Defer: pos, Call: check.(*ast.CallExpr)}
 }
 
-// noteRecoverers notes the variables and fields that get a function literal which calls recover. In yaegi, that call
+// markRecoverers records the variables and fields that get a function literal which calls recover. In yaegi, that call
 // returns nil unless the literal stands in the defer statement.
-func (l *lowerer) noteRecoverers(target, value ast.Expr) {
+func (l *lowerer) markRecoverers(target, value ast.Expr) {
 	lit, ok := ast.Unparen(value).(*ast.FuncLit)
 	if !ok || l.namedVar(target) == nil {
 		return

@@ -26,7 +26,7 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 	l.unboxed, l.keptFormats = map[ast.Expr]bool{}, map[ast.Expr]string{}
 	ast.PreorderStack(root, nil, func(n ast.Node, around []ast.Node) bool {
 		l.at = n.Pos()
-		l.noteUnboxed(n)
+		l.markUnboxed(n)
 		switch n := n.(type) {
 		case *ast.AssignStmt:
 			if c, ok := around[len(around)-1].(*ast.CommClause); !ok || c.Comm != ast.Stmt(n) { // see communication
@@ -34,7 +34,7 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 			}
 		case *ast.ValueSpec:
 			l.copyValues(n.Values, targetTypes(l, n.Names))
-			l.noteUnconverted(n.Values, targetTypes(l, n.Names))
+			l.omitUnconvertedTags(n.Values, targetTypes(l, n.Names))
 		case *ast.ReturnStmt:
 			l.copyValues(n.Results, l.enclosingResults(around))
 		case *ast.SendStmt:
@@ -65,7 +65,7 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 		case *ast.RangeStmt:
 			l.tagRange(n)
 		case *ast.SelectorExpr:
-			l.noteFuncValue(n, around[len(around)-1])
+			l.omitTagsForFuncValue(n, around[len(around)-1])
 		}
 		return true
 	})
@@ -136,8 +136,8 @@ func (l *lowerer) copyValues(values []ast.Expr, targets []types.Type) {
 	}
 }
 
-// noteUnconverted omits the tags of the results that convertResults has not converted, where spreadResults cannot.
-func (l *lowerer) noteUnconverted(values []ast.Expr, targets []types.Type) {
+// omitUnconvertedTags omits the tags of the results that convertResults has not converted, where spreadResults cannot.
+func (l *lowerer) omitUnconvertedTags(values []ast.Expr, targets []types.Type) {
 	if len(values) != 1 {
 		return
 	}
@@ -171,7 +171,7 @@ func (l *lowerer) copyArguments(n *ast.CallExpr) {
 				targets[i], _ = paramType(sig, i, false)
 			}
 			l.convertResults(&n.Args[0], targets)
-			l.noteUnconverted(n.Args, targets)
+			l.omitUnconvertedTags(n.Args, targets)
 			return
 		}
 	}
@@ -255,7 +255,7 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 		l.tagOperand(x)
 		return
 	case l.isCellInterface(to):
-		l.noteCompiledMethods(from, to)
+		l.omitTagsForMethods(from, to)
 	}
 	if !l.needsTag(from) {
 		return
@@ -314,7 +314,7 @@ func (l *lowerer) converted(x ast.Expr, from, to types.Type) ast.Expr {
 }
 
 // converterFunc returns the name of a generated function that converts a value to a standard or an empty interface. It
-// reports false if the assignment needs none. For unboxed, see noteUnboxed.
+// reports false if the assignment needs none. For unboxed, see markUnboxed.
 func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string, ok bool) {
 	if isEmpty(to) {
 		return l.tagFunc(from, unboxed)

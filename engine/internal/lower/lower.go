@@ -30,9 +30,9 @@ type lowerer struct {
 	usesTags    bool                      // whether the current unit makes or reads tags
 	untagged    map[string]bool           // see omitTags
 	skipping    map[*ast.SwitchStmt]bool  // results of skipsOperand
-	recoverers  map[*types.Var]bool       // see noteRecoverers
+	recoverers  map[*types.Var]bool       // see markRecoverers
 	immediate   map[*ast.FuncLit]bool     // generated literals that are called at once, and so capture nothing
-	unboxed     map[ast.Expr]bool         // see noteUnboxed
+	unboxed     map[ast.Expr]bool         // see markUnboxed
 	tagged      map[string][]types.Type   // see Unit.Tagged
 	warnings    []string                  // calls of the host; see warnAtStart
 	unseenKeys  []string                  // places of the map keys that the host cannot examine

@@ -43,15 +43,15 @@ func (l *lowerer) simplify(n ast.Node) {
 			}
 			unparenTuple(len(n.Lhs), n.Rhs)
 			for i, value := range n.Rhs {
-				l.noteRecoverers(n.Lhs[i], value)
+				l.markRecoverers(n.Lhs[i], value)
 			}
 		case *ast.ValueSpec:
 			unparenTuple(len(n.Names), n.Values)
 			for i, value := range n.Values {
-				l.noteRecoverers(n.Names[i], value)
+				l.markRecoverers(n.Names[i], value)
 			}
 		case *ast.KeyValueExpr:
-			l.noteRecoverers(n.Key, n.Value)
+			l.markRecoverers(n.Key, n.Value)
 		case *ast.SwitchStmt:
 			fillSwitch(n.Body)
 			l.placeDefault(n)

@@ -71,7 +71,7 @@ func (l *lowerer) declaredFunc(x ast.Expr) *types.Func {
 }
 
 // tagFunc returns the name of a generated function that converts a value of type t to an empty interface. It reports
-// false if the value gets no tag. For unboxed, see noteUnboxed.
+// false if the value gets no tag. For unboxed, see markUnboxed.
 func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if l.isCellInterface(t) {
 		return l.operandFunc("TagContent"), true
@@ -85,7 +85,7 @@ func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 		return "", false
 	}
 	l.usesTags = true
-	l.noteTagged(t)
+	l.addTagged(t)
 	param, start := "v interface{}", ""
 	body := fmt.Sprintf("t := %s.Tag(v, %q)", hostName, l.typeName(t))
 	if method := l.interpretedMethod(t); method != "" { // an interface with a method makes yaegi box the value
@@ -126,16 +126,16 @@ func declaresMethods(t types.Type) bool {
 	})
 }
 
-// omitTags notes that values of type t can enter an empty interface without a tag.
+// omitTags records that values of type t can enter an empty interface without a tag.
 func (l *lowerer) omitTags(t types.Type) {
 	if l.needsTag(t) {
-		l.noteTagged(t)
+		l.addTagged(t)
 		l.omitTagsNamed(l.typeName(t))
 	}
 }
 
-// noteTagged adds a type to Unit.Tagged.
-func (l *lowerer) noteTagged(t types.Type) {
+// addTagged adds a type to Unit.Tagged.
+func (l *lowerer) addTagged(t types.Type) {
 	name := l.typeName(t)
 	if !slices.ContainsFunc(l.tagged[name], func(other types.Type) bool { return types.Identical(other, t) }) {
 		l.tagged[name] = append(l.tagged[name], t)
@@ -253,8 +253,8 @@ func (l *lowerer) readsOperands(f *types.Func) bool {
 	})
 }
 
-// noteFuncValue omits tags if a compiled function that knows no tags becomes a value, because its calls are not known.
-func (l *lowerer) noteFuncValue(n *ast.SelectorExpr, parent ast.Node) {
+// omitTagsForFuncValue omits tags if a compiled function that knows no tags becomes a value, because its calls are not known.
+func (l *lowerer) omitTagsForFuncValue(n *ast.SelectorExpr, parent ast.Node) {
 	if call, ok := parent.(*ast.CallExpr); ok && call.Fun == ast.Expr(n) {
 		return
 	}
@@ -263,8 +263,8 @@ func (l *lowerer) noteFuncValue(n *ast.SelectorExpr, parent ast.Node) {
 	}
 }
 
-// noteCompiledMethods does the same for the methods of a value that enters an interface of the cell.
-func (l *lowerer) noteCompiledMethods(from, to types.Type) {
+// omitTagsForMethods does the same for the methods of a value that enters an interface of the cell.
+func (l *lowerer) omitTagsForMethods(from, to types.Type) {
 	for m := range to.Underlying().(*types.Interface).Methods() {
 		o, _, _ := types.LookupFieldOrMethod(from, false, m.Pkg(), m.Name())
 		if f, ok := o.(*types.Func); ok && l.readsOperands(f) {

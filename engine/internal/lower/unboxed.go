@@ -11,9 +11,9 @@ import (
 // value without one. So a variable stores each value in the form that such a worker would have given it. This file finds
 // the operands that get no box.
 
-// noteUnboxed notes these operands among the children of a node. It must see the children before they are rewritten.
-func (l *lowerer) noteUnboxed(n ast.Node) {
-	note := func(test func(ast.Expr) bool, list ...ast.Expr) {
+// markUnboxed records these operands among the children of a node. It must see the children before they are rewritten.
+func (l *lowerer) markUnboxed(n ast.Node) {
+	mark := func(test func(ast.Expr) bool, list ...ast.Expr) {
 		for _, x := range list {
 			l.unboxed[x] = test(x)
 		}
@@ -22,23 +22,23 @@ func (l *lowerer) noteUnboxed(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.AssignStmt:
 		if n.Tok != token.DEFINE {
-			note(l.isComputed, n.Rhs...)
+			mark(l.isComputed, n.Rhs...)
 		}
 		if lit := l.literalAmongNils(n); lit != nil {
-			note(always, lit)
+			mark(always, lit)
 		}
 	case *ast.ValueSpec:
-		note(l.isBuiltInPlace, n.Values...)
+		mark(l.isBuiltInPlace, n.Values...)
 	case *ast.ReturnStmt:
-		note(always, n.Results...)
+		mark(always, n.Results...)
 	case *ast.IndexExpr:
-		note(always, n.Index)
+		mark(always, n.Index)
 	case *ast.CallExpr:
 		switch fun := l.info.Types[n.Fun]; {
 		case fun.IsType() || l.callsCompiled(n):
-			note(always, n.Args...)
+			mark(always, n.Args...)
 		case !fun.IsBuiltin():
-			note(l.isFunctionCall, n.Args...)
+			mark(l.isFunctionCall, n.Args...)
 		}
 	}
 }

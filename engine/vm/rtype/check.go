@@ -159,9 +159,9 @@ func componentsHold() bool {
 }
 
 func interfacesHold() bool {
-	tab := words[sampleInterface](methodHolder(0))[0]
-	holder := TypeOf(reflect.TypeFor[methodHolder]())
-	return ItabType(tab) == holder && ItabType(Itab(TypeOf(reflect.TypeFor[sampleInterface]()), holder)) == holder
+	tab := words[sampleInterface](sampleReceiver(0))[0]
+	receiver := TypeOf(reflect.TypeFor[sampleReceiver]())
+	return ItabType(tab) == receiver && ItabType(Itab(TypeOf(reflect.TypeFor[sampleInterface]()), receiver)) == receiver
 }
 
 // echo is a function that returns its first argument.

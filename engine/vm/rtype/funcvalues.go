@@ -86,12 +86,12 @@ func FuncOf(p Pointer) *Func {
 
 // methodValueCode is the address of the machine code that all method values of package reflect
 // share.
-var methodValueCode = *(*uintptr)(PointerWord(reflect.ValueOf(reflect.ValueOf(methodHolder(0)).MethodByName("Call").Interface())))
+var methodValueCode = *(*uintptr)(PointerWord(reflect.ValueOf(reflect.ValueOf(sampleReceiver(0)).MethodByName("Call").Interface())))
 
-type methodHolder int
+type sampleReceiver int
 
 // Call exists because the type needs a method.
-func (methodHolder) Call() {}
+func (sampleReceiver) Call() {}
 
 // IsAdapter reports whether a function value only calls the function from which it was made.
 // Package reflect makes such values, and so does this package for the methods of its types. For a

@@ -141,7 +141,7 @@ const MaxInlineMapElem = 128
 // MapLen returns the number of elements in a map, which may be nil.
 func MapLen(m Pointer) int { return maplen(m) }
 
-// Grow returns the data and the capacity of a slice with room for num more elements. The present
+// Grow returns the data and the capacity of a slice that can take num more elements. The present
 // slice has data p, length n and capacity c. n+num must be greater than c.
 func Grow(t Type, p Pointer, n, c, num int) (Pointer, int) {
 	h := growslice(t, sliceHeader{p, n, c}, num)

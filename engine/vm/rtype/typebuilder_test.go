@@ -261,13 +261,13 @@ func TestNamedTypeOfEachKind(t *testing.T) {
 func TestGrow(t *testing.T) {
 	ty := TypeOf(reflect.TypeFor[string]())
 	for n := range 40 {
-		for room := range 20 {
-			for num := room + 1; num < 60; num += 7 {
-				s := make([]string, n, n+room)
+		for capacity := range 20 {
+			for num := capacity + 1; num < 60; num += 7 {
+				s := make([]string, n, n+capacity)
 				for i := range s {
 					s[i] = fmt.Sprint(i)
 				}
-				p, c := Grow(ty, SliceData(s), n, n+room, num)
+				p, c := Grow(ty, SliceData(s), n, n+capacity, num)
 				if c < n+num {
 					t.Fatalf("room for %d, not %d", c, n+num)
 				}

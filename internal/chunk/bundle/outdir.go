@@ -276,7 +276,7 @@ func (d *OutDir) move(f *staged, name string) error {
 		return err
 	}
 	if info, err := os.Lstat(to); err == nil && versionOf(info).inode != 0 { // the user may have moved it already
-		d.written[versionOf(info)] = claim{holder: f.origin.Text, sum: f.sum}
+		d.written[versionOf(info)] = claim{owner: f.origin.Text, sum: f.sum}
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func newSum() *maphash.Hash {
 
 // claim is the use of a name by an input.
 type claim struct {
-	holder string
+	owner  string
 	folder bool
 	sum    contentSum
 }
@@ -92,8 +92,8 @@ func isReserved(name string) bool {
 	return len(parts) == 1 || strings.HasPrefix(parts[1], InputPrefix) || strings.HasPrefix(parts[1], TaskPrefix)
 }
 
-// holder returns the claim that is in the way of an entry. Unless sameName is set, it is no file with that name.
-func (p places) holder(e Entry) (c claim, sameName, found bool) {
+// owner returns the claim that is in the way of an entry. Unless sameName is set, it is no file with that name.
+func (p places) owner(e Entry) (c claim, sameName, found bool) {
 	if isReserved(e.Name) {
 		return claim{}, false, true
 	}
@@ -109,11 +109,11 @@ func (p places) holder(e Entry) (c claim, sameName, found bool) {
 	return c, found && !c.folder && e.Kind != Folder, found
 }
 
-// claim gives an origin the name of an entry that has no holder.
+// claim gives an origin the name of an entry that has no owner.
 func (p places) claim(o Origin, e Entry, sum contentSum) {
 	for parent := range Parents(e.Name) {
 		if _, found := p[parent]; !found {
-			p[parent] = claim{holder: o.Text, folder: true}
+			p[parent] = claim{owner: o.Text, folder: true}
 		}
 	}
 	if _, found := p[e.Name]; !found {
@@ -126,7 +126,7 @@ func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
 	if o.Failed {
 		return path.Join(FailedFolder, o.Folder, e.Name)
 	}
-	c, sameName, found := p.holder(e)
+	c, sameName, found := p.owner(e)
 	switch {
 	case !found:
 		p.claim(o, e, sum)
@@ -134,7 +134,7 @@ func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
 	case sameName && c.sum == sum:
 		return ""
 	}
-	return d.divert(Conflict{o, e.Name, c.holder})
+	return d.divert(Conflict{o, e.Name, c.owner})
 }
 
 // divert adds a conflict, and returns its path.

@@ -79,7 +79,7 @@ func lockStaging(root *os.Root, name string) (*staging, error) {
 		return nil, err
 	}
 	if err = filelock.Try(f, filelock.Exclusive); err == nil {
-		_, err = root.Lstat(name + stagingLock) // the last holder may have removed it
+		_, err = root.Lstat(name + stagingLock) // the last owner may have removed it
 	}
 	if errors.Is(err, filelock.ErrHeld) || errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, f.Close())

@@ -20,7 +20,7 @@ func NewStream(each func(e Entry, content io.Reader) error) *Stream {
 // Write passes on the entries of a bundle.
 func (s *Stream) Write(o Origin, r *Reader) error {
 	return r.Each(func(e Entry, content io.Reader) error {
-		_, sameName, found := s.places.holder(e)
+		_, sameName, found := s.places.owner(e)
 		switch {
 		case o.Failed || found && !sameName:
 			return s.pass(s.places.place(o, e, 0, &s.delivered), e, content)

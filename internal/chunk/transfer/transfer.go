@@ -240,8 +240,8 @@ func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, lim
 	get := func(ctx context.Context, q *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
 		return c.Get(ctx, q, codec)
 	}
-	// The chunks arrive in order, so AssembleIfRoom has copied each one before the next answer overwrites it.
-	return AssembleIfRoom(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	// The chunks arrive in order, so AssembleIfFits has copied each one before the next answer overwrites it.
+	return AssembleIfFits(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return download(ctx, get, folderOf(c), hashes, have)
 	})
 }
@@ -259,8 +259,8 @@ func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return bulk.UnmarshalChunks(c.buffer, v.(*api.PartsFound))
 }
 
-// AssembleIfRoom is like DownloadValue, but get downloads the chunks. In a node or worker, both can return a *headroom.Error.
-func AssembleIfRoom(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
+// AssembleIfFits is like DownloadValue, but get downloads the chunks. In a node or worker, both can return a *headroom.Error.
+func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
 	if m.Size > limit {
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, m.Size, limit)
 	}

@@ -175,7 +175,7 @@ func Beside(mark string) (marks []Mark) {
 	return marks
 }
 
-var errNoMark = errors.New("the file is no mark")
+var errNoMark = errors.New("the file is not a mark")
 
 // openMark opens the file at a path if it is a mark.
 func openMark(path string, flag int) (*os.File, Owner, error) {

@@ -10,7 +10,7 @@ import (
 // A job that is continued keeps the results that it has. So their files must be as the runs have left them, except for
 // the changes that the job's other runs have made. A changed output is only named, because users move or compress finished outputs.
 
-// maxUses is the number of paths for which a Finder notes whether several inputs name them.
+// maxUses is the number of paths for which a Finder records whether several inputs name them.
 const maxUses = 1 << 18
 
 // use is what the tasks of a job do with a path.
@@ -19,8 +19,8 @@ type use struct {
 	written bool // one has written it without reading it first
 }
 
-// NoteUses tells Changed of a task of the job, which need not have ended. Call it at most once for each task.
-func (f *Finder) NoteUses(t *api.Task) {
+// RecordUses tells Changed of a task of the job, which need not have ended. Call it at most once for each task.
+func (f *Finder) RecordUses(t *api.Task) {
 	left := t.GetLeft()
 	for i, file := range t.Named {
 		u, known := f.uses[file.Path]

@@ -47,7 +47,7 @@ type Finder struct {
 	programs  programFinder
 	common    map[string]*commonName // by path
 	journal   *journal
-	uses      map[string]use // by path; see NoteUses
+	uses      map[string]use // by path; see RecordUses
 
 	mu     sync.Mutex
 	doubts []string
@@ -190,7 +190,7 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 		}
 	}
 	if f.job.Reuse {
-		f.noteSights(files)
+		f.recordSights(files)
 	}
 	files = shorten(files)
 	if len(files) == 0 && !f.job.Here {
@@ -311,7 +311,7 @@ func purpose(input []byte, words shell.Words) []byte {
 	return sum.Sum(nil)
 }
 
-// doubtWords notes the words whose files the client cannot know.
+// doubtWords records the words whose files the client cannot know.
 func (f *Finder) doubtWords(words shell.Words) {
 	for _, source := range words.Unknown {
 		if !f.job.Here { // otherwise the Visit finds the changed files
@@ -325,14 +325,14 @@ func (f *Finder) doubtWords(words shell.Words) {
 	}
 }
 
-// doubtFolder notes a folder or pattern that is too wide to follow, unless the Visit looks there.
+// doubtFolder records a folder or pattern that is too wide to follow, unless the Visit looks there.
 func (f *Finder) doubtFolder(path string) {
 	if !f.job.Here || !f.job.Visit.covers(path) {
 		f.doubt("does not look into %.200q, which has too many files or contains your folder", path)
 	}
 }
 
-// doubtWriter notes a named folder that has changed during a job, and can hold inputs.
+// doubtWriter records a named folder that has changed during a job, and can hold inputs.
 func (f *Finder) doubtWriter(path, job string) {
 	if !f.job.Visit.holdsOnlyOutputs(path) {
 		f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)

@@ -77,7 +77,7 @@ func ledgerKey() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(realPath
 
 // lockLedger lets the clients of the current folder take turns, so that none replaces a newer look with its own.
 func lockLedger() (unlock func()) {
-	ledgerCache().MakeRoom()
+	ledgerCache().Prune()
 	f, err := os.OpenFile(ledgerCache().Path(ledgerKey()+".lock"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return func() {}

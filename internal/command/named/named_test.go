@@ -263,7 +263,7 @@ func TestContinueAfterOtherInputsHaveWritten(t *testing.T) {
 		tasks := []*api.Task{p.run(f, "in/a.txt", "").task(), p.run(f, "in/one", "").task()}
 		f = p.finder("job", line)
 		for _, task := range tasks {
-			f.NoteUses(task)
+			f.RecordUses(task)
 		}
 		if path, err := f.Changed(t.Context(), tasks[0], false); path != "" || err != nil || len(f.Doubts()) != 1 {
 			t.Errorf("%s: %q has changed: %v, with the doubts %q", line, path, err, f.Doubts())

@@ -19,8 +19,8 @@ type firstSight struct {
 	common bool // all inputs name it
 }
 
-// noteSights remembers the present states of the names of one input.
-func (f *Finder) noteSights(files []*api.NamedFile) {
+// recordSights remembers the present states of the names of one input.
+func (f *Finder) recordSights(files []*api.NamedFile) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, file := range files {

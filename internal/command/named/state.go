@@ -40,9 +40,9 @@ type view struct {
 // walk is the computation of one state.
 type walk struct {
 	view
-	ctx  context.Context
-	sum  hash.Hash
-	room int // number of entries that may follow
+	ctx       context.Context
+	sum       hash.Hash
+	remaining int // number of entries that may follow
 }
 
 // limitOf returns the number of entries that the worker looks at for a name.
@@ -55,7 +55,7 @@ func limitOf(file *api.NamedFile) int {
 
 // state returns the state of a path. The error is errTooLarge or the cause of ctx.
 func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope, limit int) (uint64, error) {
-	w := &walk{view: v, ctx: ctx, sum: sha256.New(), room: limit}
+	w := &walk{view: v, ctx: ctx, sum: sha256.New(), remaining: limit}
 	if scope != api.NamedFile_PATTERN {
 		err := w.add(shell.Join(v.folder, path), "", scope == api.NamedFile_TREE, nil)
 		return short(w.sum), err
@@ -79,8 +79,8 @@ func (w *walk) isHidden(path string) bool { return w.hides != nil && w.hides(pat
 
 // add adds a file or a folder under a name. above lists the folders through which the walk has come.
 func (w *walk) add(path, name string, deep bool, above []fs.FileInfo) error {
-	w.room--
-	if w.room < 0 {
+	w.remaining--
+	if w.remaining < 0 {
 		return errTooLarge
 	}
 	if err := context.Cause(w.ctx); err != nil {
@@ -185,9 +185,9 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 			continue
 		}
 		if len(parts) > 1 {
-			w.room--
+			w.remaining--
 		}
-		if w.room < 0 {
+		if w.remaining < 0 {
 			return errTooLarge
 		}
 		rest := parts[1:]

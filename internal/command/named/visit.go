@@ -77,17 +77,17 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	defer lockLedger()()
 	s := takeSurvey(ctx, v.limit, v.appended)
 	v.ledger, v.complete = readLedger(), s.complete
-	noteStream(s, os.Stdin, v.followed)
-	noteStream(s, os.Stdout, v.printed)
-	noteStream(s, os.Stderr, v.messages)
+	addStream(s, os.Stdin, v.followed)
+	addStream(s, os.Stdout, v.printed)
+	addStream(s, os.Stderr, v.messages)
 	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
 	v.catchUp(s, find)
 	v.ledger.write()
 	return v
 }
 
-// noteStream adds the path of a redirected stream to a set.
-func noteStream(s *survey, stream *os.File, set map[string]bool) {
+// addStream adds the path of a redirected stream to a set.
+func addStream(s *survey, stream *os.File, set map[string]bool) {
 	own, err := stream.Stat()
 	if err != nil {
 		return
@@ -164,7 +164,7 @@ func (v *Visit) reread() {
 	}
 }
 
-// Follow notes files and whole folders whose change makes an input run again.
+// Follow records files and whole folders whose change makes an input run again.
 func (v *Visit) Follow(paths ...string) {
 	for _, name := range paths {
 		if v != nil && len(v.followed) < maxUses {

@@ -26,7 +26,7 @@ type watch struct {
 	read   bool // the lock of the Watcher guards it until remove
 }
 
-// add begins to watch a file. It returns nil if the system has no notifiers. If it has no room, the file counts as read.
+// add begins to watch a file. It returns nil if the system has no notifiers. If it can watch no more, the file counts as read.
 func (w *Watcher) add(path string) *watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -68,7 +68,7 @@ func ReadWords(script string, variables map[string]string) (words Words) {
 	for name, value := range variables {
 		r.values[name] = textVariable(value)
 	}
-	r.config = &expansion.Config{Env: r, CmdSubst: r.substitute, ReadDir2: r.noteGlob,
+	r.config = &expansion.Config{Env: r, CmdSubst: r.substitute, ReadDir2: r.recordGlob,
 		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "/dev/fd/63", nil }}
 	r.script(script)
 	return r.words
@@ -104,7 +104,7 @@ func (r *wordReader) Get(name string) expansion.Variable {
 // Each implements expansion.Environ.
 func (r *wordReader) Each(func(string, expansion.Variable) bool) { r.unsure = true }
 
-func (r *wordReader) noteGlob(string) ([]fs.DirEntry, error) {
+func (r *wordReader) recordGlob(string) ([]fs.DirEntry, error) {
 	r.globbed = true
 	return nil, nil
 }
@@ -234,7 +234,7 @@ func (r *wordReader) expand(source *syntax.Word) (values []Word, known bool) {
 	return values, true
 }
 
-// add notes the value of a word. A pattern stays one.
+// add records the value of a word. A pattern stays one.
 func (r *wordReader) add(value Word, use Use) {
 	if value.Use != Glob {
 		value.Use = use
@@ -248,7 +248,7 @@ func (r *wordReader) addUnknown(w *syntax.Word) {
 	r.words.Unknown = append(r.words.Unknown, source.String())
 }
 
-// addWord notes a word, which can be nil, and returns its values.
+// addWord records a word, which can be nil, and returns its values.
 func (r *wordReader) addWord(w *syntax.Word, use Use) (values []Word, known bool) {
 	if w == nil {
 		return nil, true
@@ -317,7 +317,7 @@ func (r *wordReader) addAll(args []Word, use Use) {
 	}
 }
 
-// arguments notes the arguments of a command. It reads the script of a shell among them, as in nice sh -c SCRIPT.
+// arguments records the arguments of a command. It reads the script of a shell among them, as in nice sh -c SCRIPT.
 func (r *wordReader) arguments(args []Word) {
 	afterShell := slices.Contains(shells, path.Base(args[0].Text))
 	for i := 1; i < len(args); i++ {
@@ -444,7 +444,7 @@ func (r *wordReader) redirect(n *syntax.Redirect) {
 	}
 }
 
-// test notes the known words in [[ ]].
+// test records the known words in [[ ]].
 func (r *wordReader) test(n *syntax.TestClause) {
 	for node := range syntax.Preorder(n) {
 		if w, ok := node.(*syntax.Word); ok {

@@ -6,7 +6,7 @@
 //
 //   - It waits for a real socket or a child process. So no cell, program or command can run, and
 //     connections must come from package hosts.
-//   - It waits for a sync.Mutex or sync.Once whose holder waits for a timer.
+//   - It waits for a sync.Mutex or sync.Once whose owner waits for a timer.
 //   - It works without a pause. A loop that creates load must sleep in each round.
 //
 // Steps that wait for no timer all happen at the same instant. A worker's incarnation is the time of

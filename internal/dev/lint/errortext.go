@@ -35,7 +35,7 @@ var textExceptions = map[string]string{
 	"internal/run/program/gobuild.diagnose": "the linker",
 	"namespace/live.faultText":              "the runtime, for the types of yaegi",
 	"namespace/live.goPanicValue":           "yaegi and reflect",
-	"namespace/live.notePanic":              "the runtime, for the types of yaegi",
+	"namespace/live.recordPanic":            "the runtime, for the types of yaegi",
 	"namespace/live.runError":               "yaegi",
 	"replica/internal/errs.Reason":          "gRPC",
 	"worker/internal/command.hint":          "commands",
@@ -46,7 +46,7 @@ var textExceptions = map[string]string{
 	"scheduler.decodeFailure":        "reports and earlier records have a failure as KIND: DETAIL",
 	"scheduler.withoutLabel":         "it cuts the attempt or the kind off a cause, and decides nothing",
 
-	"worker/internal/runner.NoteWhole": "its field Cause is a code of the type changes.Cause",
+	"worker/internal/runner.RecordWhole": "its field Cause is a code of the type changes.Cause",
 
 	// These functions work with any wording.
 	"backup.damaged":                    "it shortens a message by the text of an error that it wraps",

@@ -54,7 +54,7 @@ func lacksNames(literal *ast.CompositeLit) bool {
 	return !named
 }
 
-// implyTypes notes the types of the keys and values in the literal of an array, a slice or a map.
+// implyTypes records the types of the keys and values in the literal of an array, a slice or a map.
 func implyTypes(implied map[ast.Expr]ast.Expr, literal *ast.CompositeLit, key, value ast.Expr) {
 	for _, element := range literal.Elts {
 		if pair, ok := element.(*ast.KeyValueExpr); ok {

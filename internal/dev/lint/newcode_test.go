@@ -86,6 +86,6 @@ func TestOnlyNewLinesAreReported(t *testing.T) {
 		mustGit("add", "--all")
 	}
 	if _, err := changesSince(root, baseline); err == nil {
-		t.Error("a missing commit is no error")
+		t.Error("a missing commit is not an error")
 	}
 }

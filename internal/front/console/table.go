@@ -123,7 +123,7 @@ func tableWidth(widths []int) int {
 	return sum
 }
 
-// omitColumns omits optional columns until there is room for the cause. It begins with columns
+// omitColumns omits optional columns until there is space for the cause. It begins with columns
 // that have no values.
 func (t *Table) omitColumns(widths []int, cause int) {
 	tooWide := func() bool {

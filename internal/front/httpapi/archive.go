@@ -148,7 +148,7 @@ func (a *archive) addAll(body *pacedBody) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return badRequest("the body is no tar archive without compression: %v", err)
+			return badRequest("the body is not an uncompressed tar archive: %v", err)
 		case h.Typeflag == tar.TypeDir:
 			if err := a.addFolder(path.Clean(h.Name)); err != nil {
 				return err
@@ -186,7 +186,7 @@ func (a *archive) add(h *tar.Header, content io.Reader) error {
 	case err != nil:
 		return badRequest("a file of the archive has an invalid name: %v", err)
 	case h.Typeflag != tar.TypeReg:
-		return badRequest("%q in the archive is no regular file; send the contents of links", name)
+		return badRequest("%q in the archive is not a regular file; send the contents of links", name)
 	case name == startName && h.Size > MaxStartBytes:
 		return refuse(http.StatusRequestEntityTooLarge, "%s has %d bytes, the limit is %d", startName, h.Size, MaxStartBytes)
 	case a.count == bundle.MaxFiles || h.Size > tasks.MaxBundle-a.size:

@@ -40,33 +40,35 @@ const (
 
 // budgets are shared by all requests.
 type budgets struct {
-	memory, smallMemory, uploads, downloads, readers, lookups, results, values *room
+	memory, smallMemory, uploads, downloads, readers, lookups, results, values *namedBudget
 }
 
 func newBudgets() *budgets {
 	part := budget.PartOfMemory(memoryParts)
 	return &budgets{
-		memory:      newRoom(min(MaxRequestMemory, part), "memory for large requests"),
-		smallMemory: newRoom(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
-		uploads:     newRoom(MaxTransfers, "room to receive archives"),
-		downloads:   newRoom(MaxTransfers, "room to send archives"),
-		readers:     newRoom(MaxReaders, "room to read variables and results"),
-		lookups:     newRoom(MaxLookups, "room to read tasks and lists"),
-		results:     newRoom(min(MaxResultMemory, part), "memory for the results of tasks"),
-		values:      newRoom(part, "memory for variables and pages of results"),
+		memory:      newNamedBudget(min(MaxRequestMemory, part), "memory for large requests"),
+		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
+		uploads:     newNamedBudget(MaxTransfers, "room to receive archives"),
+		downloads:   newNamedBudget(MaxTransfers, "room to send archives"),
+		readers:     newNamedBudget(MaxReaders, "room to read variables and results"),
+		lookups:     newNamedBudget(MaxLookups, "room to read tasks and lists"),
+		results:     newNamedBudget(min(MaxResultMemory, part), "memory for the results of tasks"),
+		values:      newNamedBudget(part, "memory for variables and pages of results"),
 	}
 }
 
-// room is a budget with a name for errors.
-type room struct {
+// namedBudget is a budget with a name for errors.
+type namedBudget struct {
 	what   string
 	budget *budget.Budget[tokenKey]
 }
 
-func newRoom(size int64, what string) *room { return &room{what, budget.New[tokenKey](size)} }
+func newNamedBudget(size int64, what string) *namedBudget {
+	return &namedBudget{what, budget.New[tokenKey](size)}
+}
 
 // take waits until a token can have an amount, which is at most its whole share. release can be called repeatedly.
-func (r *room) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
+func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
 	defer cancel()
 	release, err = r.budget.Take(ctx, token, amount)
@@ -85,7 +87,7 @@ func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budget
 // reserveValue is reserveResult for a variable, or for a result in a page.
 func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
 
-func (c *call) reserveAnswer(b *room, size int64) error {
+func (c *call) reserveAnswer(b *namedBudget, size int64) error {
 	if size <= directBytes {
 		return nil
 	}

@@ -102,9 +102,9 @@ func testLargeBodies(t *testing.T, u user) {
 	u.send("GET tasks", strings.Repeat("1", 1<<20), 400, "no body")
 }
 
-func TestBudgetLeavesRoomForOtherTokens(t *testing.T) {
+func TestBudgetLeavesCreditForOtherTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, ctx := newRoom(10, "room"), t.Context()
+		b, ctx := newNamedBudget(10, "room"), t.Context()
 		first := must(b.take(ctx, tokenKey{1}, 1000))(t) // more than the whole budget runs alone in its share
 		if _, err := b.take(ctx, tokenKey{1}, 1); statusOf(err) != http.StatusServiceUnavailable {
 			t.Errorf("beyond the share: %v", err)
@@ -219,7 +219,7 @@ func testResultsReserveMemory(t *testing.T, u user) {
 func testVariablesReserveMemory(t *testing.T, u user) {
 	check(t, u.farm.Namespace("reserving").Set(t.Context(), "text", strings.Repeat("x", 2<<20)))
 	shared := newBudgets()
-	shared.values = newRoom(16<<20, "memory")
+	shared.values = newNamedBudget(16<<20, "memory")
 	c := &call{ctx: t.Context(), w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodGet, "/", nil), farm: u.farm.Client, budgets: shared}
 	c.r.SetPathValue("namespace", "reserving")
 	c.r.SetPathValue("key", "text")

@@ -123,7 +123,7 @@ func (c *call) await(wait func(context.Context) error) error {
 }
 
 // answerLarge answers with what read returns, which can need much memory. It holds one unit of a budget meanwhile.
-func (c *call) answerLarge(b *room, read func() (any, error)) error {
+func (c *call) answerLarge(b *namedBudget, read func() (any, error)) error {
 	release, err := b.take(c.ctx, c.token, 1)
 	if err != nil {
 		return err
@@ -151,7 +151,7 @@ func (c *call) decode(v any) error {
 	case errors.Is(err, io.EOF):
 		return badRequest("the body is empty, but must be a JSON object")
 	case err != nil:
-		return badRequest("the body is no valid request: %.200s", strings.TrimPrefix(err.Error(), "json: "))
+		return badRequest("invalid request body: %.200s", strings.TrimPrefix(err.Error(), "json: "))
 	case len(bytes.TrimSpace(c.body[d.InputOffset():])) > 0:
 		return badRequest("the body continues after its JSON object")
 	}

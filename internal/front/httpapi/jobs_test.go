@@ -186,9 +186,9 @@ func testWrongJobs(t *testing.T, u user) {
 	var link bytes.Buffer
 	check(t, tar.NewWriter(&link).WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: "a", Linkname: "b"}))
 	for body, cause := range map[string]string{
-		job:                           "no tar archive",
+		job:                           "not an uncompressed tar archive",
 		pack(t, "a", "1"):             "lacks the file job.json",
-		link.String():                 "no regular file",
+		link.String():                 "not a regular file",
 		pack(t, startName, job)[:520]: "ends within",
 		pack(t, startName, job, "a", "1", "./a", "2"):                           "twice",
 		pack(t, startName, job, "../a", "1"):                                    "invalid name",

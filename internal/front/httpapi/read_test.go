@@ -12,7 +12,7 @@ import (
 
 func TestLargeReadsReserveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		shared := &budgets{results: newRoom(2*kinds.MaxReadResult*memoryPerResultByte, "memory")}
+		shared := &budgets{results: newNamedBudget(2*kinds.MaxReadResult*memoryPerResultByte, "memory")}
 		request := func(size int) (c *call, reads int, err error) {
 			c = &call{r: httptest.NewRequest(http.MethodGet, "/", nil), budgets: shared}
 			_, err = c.readWithinBudget(func() (*tasks.Info, error) {

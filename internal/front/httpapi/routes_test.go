@@ -48,7 +48,7 @@ func testTasks(t *testing.T, u user) {
 	u.send("POST tasks", renewal, 201, `"existing":"queued"`)
 	u.send("POST tasks/renewal/cancel", "", 200)
 	u.send("POST tasks", renewal, 201, `"existing":"cancelled"`)
-	u.send("POST tasks", cell("1", `"not_before":"2000-01-02T03:04:05Z","deadline":"tomorrow"`), 400, `deadline: \"tomorrow\" is no date`)
+	u.send("POST tasks", cell("1", `"not_before":"2000-01-02T03:04:05Z","deadline":"tomorrow"`), 400, `deadline: \"tomorrow\" is not a date`)
 	for _, request := range []string{"GET tasks/none", "GET tasks/none?wait=2m", "POST tasks/none/cancel", "GET tasks/none/log", "GET jobs/none", "GET jobs/none/results"} {
 		u.send(request, "", 404, `"kind":"not-found"`)
 	}
@@ -211,7 +211,7 @@ func testMistakes(_ *testing.T, u user) {
 		{"POST tasks/a/cancel", `{"wait":"1s"}`, 400, "no body"},
 		{"GET tasks", "state=failed", 400, "put state into the query"},
 		{"POST tasks/nobody/cancel", `{"reason":"no wait"}`, 404, "not-found"},
-		{"POST tasks", "source=1", 400, "no valid request"},
+		{"POST tasks", "source=1", 400, "invalid request body"},
 		{"POST tasks", `{"source":"1"} {"source":"2"}`, 400, "continues"},
 		{"POST tasks", `{"source":"1","Source":"2"}`, 400, "two values for the field source"},
 		{"POST tasks", `{"source":"1","retry":1}`, 400, `unknown field \"retry\"`},

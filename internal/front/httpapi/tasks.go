@@ -106,7 +106,7 @@ func (c *call) submit(t tasks.Task) error {
 		}
 	}
 	if h.Duplicate && c.wait > 0 {
-		if err := view.CheckKeyHolder(c.ctx, h, &t); err != nil {
+		if err := view.CheckKeyOwner(c.ctx, h, &t); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ func (r *run) claim() error {
 	return r.forkWithEngines(original, copied)
 }
 
-// forkWithEngines copies a namespace, its notes, and the namespaces that %%px has created for it.
+// forkWithEngines copies a namespace, its memos, and the namespaces that %%px has created for it.
 func (r *run) forkWithEngines(from, to string) error {
 	if err := dropWithEngines(r.work, r.conn, to); err != nil { // a restarted kernel has left them
 		return err
@@ -40,7 +40,7 @@ func (r *run) forkWithEngines(from, to string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range append(engines, from, from+notesMark) {
+	for _, name := range append(engines, from, from+memosMark) {
 		err := r.conn.Namespace(name).Fork(r.work, to+strings.TrimPrefix(name, from))
 		if err != nil && !errors.Is(err, tasks.ErrNotFound) {
 			return err

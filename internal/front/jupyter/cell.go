@@ -36,7 +36,7 @@ func (r *run) runCode(s step) error {
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
 	}
-	r.noteDeclared(s.code)
+	r.recordDeclared(s.code)
 	return nil
 }
 

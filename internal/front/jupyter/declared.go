@@ -13,27 +13,27 @@ import (
 )
 
 // A type that the user declares can equal the one that %load has inferred, so the namespace does not show whose it is.
-// The notes do: %load adds its variable to notes.Inferred, and a cell that declares the type removes the variable.
+// The memos do: %load adds its variable to memos.Inferred, and a cell that declares the type removes the variable.
 
-// noteDeclared notes that the types which a successful cell declares are the user's. The cell has taken effect, so a
+// recordDeclared records that the types which a successful cell declares are the user's. The cell has taken effect, so a
 // failure is only a message.
-func (r *run) noteDeclared(code string) {
+func (r *run) recordDeclared(code string) {
 	names := typedNames(code)
 	if len(names) == 0 {
 		return
 	}
-	isDeclared := func(variable string, note inferredNote) bool {
-		return slices.Contains(names, variable) || slices.Contains(names, note.Row)
+	isDeclared := func(variable string, memo inferredMemo) bool {
+		return slices.Contains(names, variable) || slices.Contains(names, memo.Row)
 	}
-	n, err := r.notes(r.wait)
-	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) { // %load cannot have notes either
+	n, err := r.memos(r.wait)
+	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) { // %load cannot have memos either
 		return
 	}
 	if err == nil {
 		count := len(n.Inferred)
 		maps.DeleteFunc(n.Inferred, isDeclared)
 		if len(n.Inferred) < count {
-			err = r.changeInferred(func(inferred map[string]inferredNote) { maps.DeleteFunc(inferred, isDeclared) })
+			err = r.changeInferred(func(inferred map[string]inferredMemo) { maps.DeleteFunc(inferred, isDeclared) })
 		}
 	}
 	if err != nil {
@@ -41,13 +41,13 @@ func (r *run) noteDeclared(code string) {
 	}
 }
 
-// changeInferred changes notes.Inferred for the present version of the namespace.
-func (r *run) changeInferred(change func(map[string]inferredNote)) error {
+// changeInferred changes memos.Inferred for the present version of the namespace.
+func (r *run) changeInferred(change func(map[string]inferredMemo)) error {
 	info, err := r.show(r.wait)
 	if err != nil {
 		return err
 	}
-	return r.changeNotes(r.wait, func(n *notes) {
+	return r.changeMemos(r.wait, func(n *memos) {
 		n.keepVersionsOf(info)
 		inferred := maps.Clone(n.Inferred)
 		change(inferred)

@@ -74,7 +74,7 @@ func (n *notebook) identify(config protocol.Config) error {
 		return err
 	}
 	// The user may not have run the cell with %ns yet.
-	return n.markUsed(cmp.Or(n.entry.Notes().Chosen, n.own))
+	return n.markUsed(cmp.Or(n.entry.Memos().Chosen, n.own))
 }
 
 // markUsed keeps batch runs out of a namespace until the kernel ends.
@@ -102,7 +102,7 @@ func (n *notebook) localFarm() string {
 	if n.entry == nil {
 		return ""
 	}
-	return n.entry.Notes().Farm
+	return n.entry.Memos().Farm
 }
 
 // settle completes the notebook's entry with the facts that need the farm. localFarm is the folder of that farm,
@@ -111,31 +111,31 @@ func (r *run) settle(localFarm string) error {
 	if r.entry == nil {
 		return nil
 	}
-	notes := r.entry.Notes()
-	if !notes.BlankAt.IsZero() && r.name == r.own {
+	memos := r.entry.Memos()
+	if !memos.BlankAt.IsZero() && r.name == r.own {
 		info, err := r.show(r.work)
 		if err != nil {
 			return err
 		}
-		if info.Version > 0 && info.Created.Before(notes.BlankAt) {
+		if info.Version > 0 && info.Created.Before(memos.BlankAt) {
 			if err := r.entry.Rename(); err != nil {
 				return err
 			}
 			r.own = r.prefix + r.entry.Name()
 			r.name = r.own
 		}
-		notes.BlankAt = time.Time{}
+		memos.BlankAt = time.Time{}
 	}
-	notes.Farm = cmp.Or(localFarm, notes.Farm)
-	return r.entry.SetNotes(notes)
+	memos.Farm = cmp.Or(localFarm, memos.Farm)
+	return r.entry.SetMemos(memos)
 }
 
-// noteChosen lets the notebook's later kernels know the namespace of %ns.
-func (n *notebook) noteChosen(name string) error {
+// recordChosen lets the notebook's later kernels know the namespace of %ns.
+func (n *notebook) recordChosen(name string) error {
 	if n.entry == nil {
 		return nil
 	}
-	notes := n.entry.Notes()
-	notes.Chosen = name
-	return n.entry.SetNotes(notes)
+	memos := n.entry.Memos()
+	memos.Chosen = name
+	return n.entry.SetMemos(memos)
 }

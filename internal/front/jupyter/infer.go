@@ -25,12 +25,12 @@ const rowSuffix = "Row"
 type inferred struct {
 	declaration string // source of a cell
 	typ         *records.Type
-	noted       inferredNote
+	memo        inferredMemo
 	remarks     []string
 }
 
-// inferredNote lets a later %load of the variable see that the user has not changed its type.
-type inferredNote struct {
+// inferredMemo lets a later %load of the variable see that the user has not changed its type.
+type inferredMemo struct {
 	Hash string `json:"hash"`          // see hashOfType
 	Row  string `json:"row,omitempty"` // the name of the type of the rows
 }
@@ -61,7 +61,7 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 	if err != nil {
 		return nil, err
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil {
 		return nil, err
 	}
@@ -78,11 +78,11 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 	found := &inferred{remarks: inference.Notes}
 	text := importsText(imports)
 	if isRow {
-		found.noted.Row = before.nameForRow(name, n.Inferred[name])
-		text += fmt.Sprintf("type %s %s\n", found.noted.Row, source)
-		source = "[]" + found.noted.Row
+		found.memo.Row = before.nameForRow(name, n.Inferred[name])
+		text += fmt.Sprintf("type %s %s\n", found.memo.Row, source)
+		source = "[]" + found.memo.Row
 	} else if earlier != nil { // after a file without rows, the next one gets this name again
-		found.noted.Row = n.Inferred[name].Row
+		found.memo.Row = n.Inferred[name].Row
 	}
 	formatted, err := format.Source(fmt.Appendf(nil, "%svar %s %s", text, name, source))
 	if err != nil {
@@ -93,17 +93,17 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 	if err != nil {
 		return nil, fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, found.declaration)
 	}
-	found.typ, found.noted.Hash = records.TypeOf(after.typeOf(name)), hashOfType(after.typeOf(name))
+	found.typ, found.memo.Hash = records.TypeOf(after.typeOf(name)), hashOfType(after.typeOf(name))
 	if earlier != nil {
 		found.remarks = append(found.remarks, records.Changes(name, earlier, after.typeOf(name))...)
 	}
 	return found, nil
 }
 
-// assignInferred is assign for a variable with an inferred type. It also shows and notes the declaration.
+// assignInferred is assign for a variable with an inferred type. It also shows and records the declaration.
 func (r *run) assignInferred(before *scope, name string, found *inferred, set func(variable string) error) error {
 	declaration := found.declaration
-	if t := before.typeOf(name); t != nil && hashOfType(t) == found.noted.Hash {
+	if t := before.typeOf(name); t != nil && hashOfType(t) == found.memo.Hash {
 		declaration = ""
 	}
 	if err := r.assign(before, name, declaration, set); err != nil {
@@ -113,16 +113,16 @@ func (r *run) assignInferred(before *scope, name string, found *inferred, set fu
 	for _, remark := range found.remarks {
 		r.io.Message("%s", remark)
 	}
-	return r.changeInferred(func(inferred map[string]inferredNote) {
-		maps.DeleteFunc(inferred, func(variable string, note inferredNote) bool {
-			return before.typeOf(variable) == nil && !before.hasRowType(note)
+	return r.changeInferred(func(inferred map[string]inferredMemo) {
+		maps.DeleteFunc(inferred, func(variable string, memo inferredMemo) bool {
+			return before.typeOf(variable) == nil && !before.hasRowType(memo)
 		})
-		inferred[name] = found.noted
+		inferred[name] = found.memo
 	})
 }
 
 // earlierType returns the type that the last %load has inferred for a variable, or nil if the namespace no longer has it.
-func (s *scope) earlierType(variable string, earlier inferredNote) types.Type {
+func (s *scope) earlierType(variable string, earlier inferredMemo) types.Type {
 	if t := s.typeOf(variable); t != nil && hashOfType(t) == earlier.Hash {
 		return t
 	}
@@ -138,7 +138,7 @@ func (r *run) explainInferred(failure error, code string) error {
 	if !ok || e.kind != "compile" {
 		return failure
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil {
 		return failure
 	}
@@ -179,7 +179,7 @@ func (s *scope) nameForImport(importPath, variable string) string {
 }
 
 // nameForRow returns the name for the type of a variable's rows. It replaces only the type that %load has declared.
-func (s *scope) nameForRow(variable string, earlier inferredNote) string {
+func (s *scope) nameForRow(variable string, earlier inferredMemo) string {
 	hasVariable := earlier.Row != "" && s.typeOf(variable) != nil
 	if hasVariable || s.hasRowType(earlier) {
 		return earlier.Row
@@ -188,7 +188,7 @@ func (s *scope) nameForRow(variable string, earlier inferredNote) string {
 }
 
 // hasRowType reports whether the type of rows that %load has declared still exists, even if its variable does not.
-func (s *scope) hasRowType(earlier inferredNote) bool {
+func (s *scope) hasRowType(earlier inferredMemo) bool {
 	row, ok := s.pkg.Scope().Lookup(earlier.Row).(*types.TypeName)
 	return ok && hashOfType(types.NewSlice(row.Type())) == earlier.Hash
 }

@@ -99,7 +99,7 @@ func (r *run) declaredType(name string) (*records.Type, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil || n.Inferred[name].Hash == hashOfType(declared) {
 		return nil, err
 	}

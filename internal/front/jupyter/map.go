@@ -26,7 +26,7 @@ import (
 //   - Its calls run with a copy of the notebook's namespace, so no later cell changes what they compute.
 //   - Its fold collects the results in a second namespace. With the last one, it submits the tasks that set the
 //     notebook's variable (mapprogram.go).
-//   - The notes name the job until a kernel has seen its success (mapnote.go). Its ID contains a hash of all that
+//   - The memos name the job until a kernel has seen its success (mapmemo.go). Its ID contains a hash of all that
 //     it computes (mapdigest.go), so a cell with the same hash continues it. Any other %map for the variable ends it.
 
 const (
@@ -69,7 +69,7 @@ func (r *run) mapList(s step) error {
 	if err := r.checkMap(m, r.name); err != nil {
 		return err
 	}
-	note, continued, err := r.chooseJob(m)
+	memo, continued, err := r.chooseJob(m)
 	if err != nil {
 		return err
 	}
@@ -79,8 +79,8 @@ func (r *run) mapList(s step) error {
 	if len(m.inputs) == 0 {
 		r.out.progressBar().finish(0)
 		err = r.storeParts(r.name, m.result, m.listType(), nil)
-	} else if err = r.runJob(m, note, continued); err == nil {
-		err = r.awaitStore(m, note, continued)
+	} else if err = r.runJob(m, memo, continued); err == nil {
+		err = r.awaitStore(m, memo, continued)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(r.work), err)
@@ -142,7 +142,7 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 
 // runJob starts or continues the job, and shows its progress until it has all results. The first failure or an
 // interrupt cancels the job.
-func (r *run) runJob(m *mapping, note mapNote, continued bool) (err error) {
+func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 	bar, total := r.out.progressBar(), int64(len(m.inputs))
 	defer func() {
 		if err == nil {
@@ -152,18 +152,18 @@ func (r *run) runJob(m *mapping, note mapNote, continued bool) (err error) {
 		bar.remove()
 		_, failed := errors.AsType[*tasks.InputError](err)
 		if failed || errors.Is(context.Cause(r.work), errInterrupted) {
-			_, _ = r.conn.JobHandle(note.Job).Cancel(r.wait) // the cell has an error already
+			_, _ = r.conn.JobHandle(memo.Job).Cancel(r.wait) // the cell has an error already
 		}
-		err = r.explainJob(m, note, err)
+		err = r.explainJob(m, memo, err)
 	}()
-	defer r.showProgress(bar, note.Job, total)()
-	submitErr := r.submitJob(m, note, continued)
+	defer r.showProgress(bar, memo.Job, total)()
+	submitErr := r.submitJob(m, memo, continued)
 	if submitErr != nil {
-		if job, err := r.conn.JobHandle(note.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
+		if job, err := r.conn.JobHandle(memo.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
 			return submitErr
 		}
 	}
-	for _, err := range r.conn.JobHandle(note.Job).Results(r.work) {
+	for _, err := range r.conn.JobHandle(memo.Job).Results(r.work) {
 		if err != nil {
 			return err
 		}
@@ -171,12 +171,12 @@ func (r *run) runJob(m *mapping, note mapNote, continued bool) (err error) {
 	if submitErr != nil {
 		return submitErr
 	}
-	_, err = r.conn.JobHandle(note.Job).Wait(r.work)
+	_, err = r.conn.JobHandle(memo.Job).Wait(r.work)
 	return err
 }
 
 // submitJob hands all inputs to the farm. In a continued job, the inputs that have failed run again.
-func (r *run) submitJob(m *mapping, note mapNote, continued bool) error {
+func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	status, err := r.conn.PeekStatus(r.work, false)
 	if err != nil {
 		return err
@@ -189,8 +189,8 @@ func (r *run) submitJob(m *mapping, note mapNote, continued bool) error {
 	}
 	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
 	batch := min(max(len(m.inputs)/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
-	spec := tasks.Map{ID: note.Job, Source: m.program(note), Call: mapCall, Chunk: batch, Timeout: r.timeout,
-		FoldNamespace: note.results(), FoldCall: mapFold, FoldAnyOrder: true}
+	spec := tasks.Map{ID: memo.Job, Source: m.program(memo), Call: mapCall, Chunk: batch, Timeout: r.timeout,
+		FoldNamespace: memo.results(), FoldCall: mapFold, FoldAnyOrder: true}
 	if feature.JobRules.In(uint64(status.Level)) {
 		spec.StopAfter = 1
 	}
@@ -200,7 +200,7 @@ func (r *run) submitJob(m *mapping, note mapNote, continued bool) error {
 	}
 	job, err := r.conn.Map(spec, tasks.Values(inputs)).Submit(awaited.Context(r.work))
 	if err == nil && continued && job.Failed+job.FoldFailed > 0 {
-		_, err = r.conn.JobHandle(note.Job).Retry(r.work)
+		_, err = r.conn.JobHandle(memo.Job).Retry(r.work)
 	}
 	return err
 }
@@ -230,9 +230,9 @@ func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func(
 }
 
 // explainJob names the element of a failed call, and tells the user about the results that the job has.
-func (r *run) explainJob(m *mapping, note mapNote, err error) error {
-	if job, _ := r.conn.JobHandle(note.Job).Get(r.wait); job != nil && job.Done > 0 {
-		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", note.Job, m.result)
+func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
+	if job, _ := r.conn.JobHandle(memo.Job).Get(r.wait); job != nil && job.Done > 0 {
+		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", memo.Job, m.result)
 	}
 	failed, ok := errors.AsType[*tasks.InputError](err)
 	if !ok || r.work.Err() != nil {
@@ -243,8 +243,8 @@ func (r *run) explainJob(m *mapping, note mapNote, err error) error {
 }
 
 // awaitStore returns when the variable has the results of a finished job. An interrupt does not stop it.
-func (r *run) awaitStore(m *mapping, note mapNote, continued bool) error {
-	job, err := r.conn.JobHandle(note.Job).Get(r.wait)
+func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
+	job, err := r.conn.JobHandle(memo.Job).Get(r.wait)
 	switch {
 	case err != nil:
 		return err
@@ -256,26 +256,26 @@ func (r *run) awaitStore(m *mapping, note mapNote, continued bool) error {
 		_, err = r.conn.Wait(r.wait, job.FirstError)
 		return fmt.Errorf("job %s could not collect its results: %w", job.ID, err)
 	}
-	stored, err := r.conn.Wait(r.wait, note.storeID())
-	if note.Declaration != "" {
-		if declared, _ := r.conn.Wait(r.wait, note.declareID()); declared != nil { // the task that stores has the same error
+	stored, err := r.conn.Wait(r.wait, memo.storeID())
+	if memo.Declaration != "" {
+		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil { // the task that stores has the same error
 			r.showRemoved(r.name, declared)
 		}
 	}
 	if stored == nil || continued { // other cells can have changed the variable since
-		err = r.storeAgain(m, note)
+		err = r.storeAgain(m, memo)
 	}
 	if err != nil {
 		return fmt.Errorf("job %s could not set %s: %w", job.ID, m.result, err)
 	}
-	if copied, err := r.conn.Namespace(note.Copy).Show(r.wait); err == nil && copied.Version != note.Version {
+	if copied, err := r.conn.Namespace(memo.Copy).Show(r.wait); err == nil && copied.Version != memo.Version {
 		r.io.Message("%s has changed variables, but only in the job's copy of the namespace", m.function)
 	}
 	return nil
 }
 
 // storeAgain does what the tasks of the fold have done, for the present state of the notebook.
-func (r *run) storeAgain(m *mapping, note mapNote) error {
+func (r *run) storeAgain(m *mapping, memo mapMemo) error {
 	now, err := r.scope(r.name)
 	if err != nil {
 		return err
@@ -285,6 +285,6 @@ func (r *run) storeAgain(m *mapping, note mapNote) error {
 			return err
 		}
 	}
-	_, err = r.conn.Run(r.wait, tasks.Task{Namespace: note.results(), Source: m.storeCell()})
+	_, err = r.conn.Run(r.wait, tasks.Task{Namespace: memo.results(), Source: m.storeCell()})
 	return err
 }

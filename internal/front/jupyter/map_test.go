@@ -23,27 +23,27 @@ func show(d []Draw) (s string) { for _, x := range d { s += fmt.Sprint(x.n, " ")
 
 const drawCell = "%map draws = draw numbers"
 
-// runningMap returns the note of drawCell when its job is another one than before, has all inputs, and has begun.
-func (c *client) runningMap(notebook string, before mapNote) mapNote {
+// runningMap returns the memo of drawCell when its job is another one than before, has all inputs, and has begun.
+func (c *client) runningMap(notebook string, before mapMemo) mapMemo {
 	t, f := c.t, sharedFarm(c.t)
 	for {
-		note := must(readNotes(t.Context(), f.Namespace(notebook+notesMark)))(t).Maps["draws"]
-		if job, _ := f.Job(t.Context(), note.Job); note != before && job != nil && job.State == "running" && job.Done > 0 {
-			return note
+		memo := must(readMemos(t.Context(), f.Namespace(notebook+memosMark)))(t).Maps["draws"]
+		if job, _ := f.Job(t.Context(), memo.Job); memo != before && job != nil && job.State == "running" && job.Done > 0 {
+			return memo
 		}
 	}
 }
 
 // killDuringMap kills the kernel during drawCell, and starts another one.
-func (c *client) killDuringMap(notebook string, before mapNote) mapNote {
+func (c *client) killDuringMap(notebook string, before mapMemo) mapMemo {
 	c.submit(drawCell)
-	note := c.runningMap(notebook, before)
+	memo := c.runningMap(notebook, before)
 	c.kill()
 	c.start()
-	return note
+	return memo
 }
 
-func (n mapNote) release(t *testing.T) {
+func (n mapMemo) release(t *testing.T) {
 	check(t, sharedFarm(t).Namespace(n.Copy).Set(t.Context(), "open", true))
 }
 
@@ -54,7 +54,7 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 	showsJob := func(id string) { c.shows("draws[0].job + draws[5].job", fmt.Sprintf("%q", id+id)) }
 
 	// The farm sets the variable, with the values from the start of the job.
-	first := c.killDuringMap(notebook, mapNote{})
+	first := c.killDuringMap(notebook, mapMemo{})
 	c.run("factor = 100", first.Job+" still runs")
 	c.run("%ns "+notebook, first.Job+" still runs")
 	first.release(t)
@@ -103,7 +103,7 @@ func TestGoodResultsOfAFailedMap(t *testing.T) {
 		c.fails(drawCell, "draw(numbers[2]) failed", "%partial values, positions = draws")
 	}
 	f, notebook := sharedFarm(t), strings.Fields(c.run("%ns").text())[2]
-	job := must(readNotes(t.Context(), f.Namespace(notebook+notesMark)))(t).Maps["draws"].Job
+	job := must(readMemos(t.Context(), f.Namespace(notebook+memosMark)))(t).Maps["draws"].Job
 	if unheard := must(f.List(t.Context(), tasks.Filter{Job: job, State: tasks.Unheard}))(t); len(unheard) > 0 {
 		t.Errorf("farm advises a retry of %s, whose failure the notebook has shown", unheard[0].ID)
 	}

@@ -121,7 +121,7 @@ func (im *importer) source(t types.Type, prefix string) string {
 }
 
 // program returns the program of a job.
-func (m *mapping) program(note mapNote) string {
+func (m *mapping) program(memo mapMemo) string {
 	call := "out[0] = notebook.%s(in[0])"
 	switch { // a nil *MyError must not become an error
 	case len(jsonfit.Values(m.signature)) == 0:
@@ -130,15 +130,15 @@ func (m *mapping) program(note mapNote) string {
 		call = "if v, e := notebook.%s(in[0]); e != nil { err = e } else { out[0] = v }"
 	}
 	declaration := ""
-	if note.Declaration != "" {
-		declaration = cell.Replacing(note.Declaration)
+	if memo.Declaration != "" {
+		declaration = cell.Replacing(memo.Declaration)
 	}
 	const task = "farm.Task{ID: %q, Namespace: %q, Source: %q}"
-	im := newImporter(m.scope, "notebook", note.Copy)
+	im := newImporter(m.scope, "notebook", memo.Copy)
 	code := strings.NewReplacer("«in»", im.source(m.element, "p"), "«out»", im.source(m.signature.Results().At(0).Type(), "p"),
 		"«call»", fmt.Sprintf(call, m.function), "«total»", fmt.Sprint(len(m.inputs)),
-		"«declaration»", fmt.Sprintf(task, note.declareID(), m.notebook, declaration),
-		"«store»", fmt.Sprintf(task, note.storeID(), note.results(), m.storeCell())).Replace(mapSource)
+		"«declaration»", fmt.Sprintf(task, memo.declareID(), m.notebook, declaration),
+		"«store»", fmt.Sprintf(task, memo.storeID(), memo.results(), m.storeCell())).Replace(mapSource)
 	return im.lines.String() + code
 }
 

@@ -88,7 +88,7 @@ func (r *run) prepare(localFarm string) error {
 	return r.claim()
 }
 
-// dropWithEngines removes a namespace, its notes, and the namespaces that %%px and %map have created for it.
+// dropWithEngines removes a namespace, its memos, and the namespaces that %%px and %map have created for it.
 func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error {
 	if err := endMaps(ctx, conn, name, name+mapMark, ""); err != nil {
 		return err
@@ -97,7 +97,7 @@ func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error
 	if err != nil {
 		return err
 	}
-	all = append(all, name, name+notesMark)
+	all = append(all, name, name+memosMark)
 	return conn.View(all...).Each(ctx, func(ctx context.Context, ns *tasks.Namespace) error { return ns.Drop(ctx) })
 }
 
@@ -150,11 +150,11 @@ func (r *run) selectNamespace(s step) error {
 	if err := names.Name.Check("namespace", s.args[0]); err != nil {
 		return usage.Errorf("%v", err)
 	}
-	if !names.Name.Valid(s.args[0] + notesMark) {
-		return usage.Errorf("the name is too long for a notebook, which adds endings such as %s to it", notesMark)
+	if !names.Name.Valid(s.args[0] + memosMark) {
+		return usage.Errorf("the name is too long for a notebook, which adds endings such as %s to it", memosMark)
 	}
 	r.name = s.args[0]
-	if err := errors.Join(os.WriteFile(r.memo, []byte(r.name), 0o600), r.noteChosen(r.name)); err != nil {
+	if err := errors.Join(os.WriteFile(r.memo, []byte(r.name), 0o600), r.recordChosen(r.name)); err != nil {
 		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
 	}
 	r.out.note("Cells now run in the namespace %s.", r.name)

@@ -64,8 +64,8 @@ func (w streamWriter) Write(b []byte) (int, error) {
 	o := w.o
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	room := max(maxPrinted-o.printed, 0)
-	o.pending[w.name] = append(o.pending[w.name], b[:min(len(b), room)]...)
+	remaining := max(maxPrinted-o.printed, 0)
+	o.pending[w.name] = append(o.pending[w.name], b[:min(len(b), remaining)]...)
 	o.printed += len(b)
 	return len(b), nil
 }

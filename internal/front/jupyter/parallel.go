@@ -104,7 +104,7 @@ func (r *run) scatter(s step) error {
 	if err := r.removeOldParts(targets, name); err != nil {
 		return err
 	}
-	return r.changeNotes(r.wait, func(n *notes) { n.Scattered[name] = choice })
+	return r.changeMemos(r.wait, func(n *memos) { n.Scattered[name] = choice })
 }
 
 // gatherTargets returns the namespaces of a %gather.
@@ -116,7 +116,7 @@ func (r *run) gatherTargets(s step) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return targets, r.noteChoice(choice)
+	return targets, r.recordChoice(choice)
 }
 
 // gather runs %gather.

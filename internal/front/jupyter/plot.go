@@ -151,7 +151,7 @@ func (r *run) addSeries(s step, chart *present.Chart, path string, c column, x [
 func addEntries(chart *present.Chart, axis *present.KeyAxis, path string, c column) error {
 	keys, values, ok := present.EntriesOf(c.value)
 	if !ok {
-		return fmt.Errorf("cannot draw %s beside a map: it is no map whose keys are times or numbers", path)
+		return fmt.Errorf("cannot draw %s beside a map: it is not a map whose keys are times or numbers", path)
 	}
 	var x []float64
 	if chart.Kind != present.Histogram {

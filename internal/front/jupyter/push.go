@@ -41,7 +41,7 @@ func (r *run) pull(s step) error {
 	if err != nil {
 		return err
 	}
-	if err := r.noteChoice(choice); err != nil {
+	if err := r.recordChoice(choice); err != nil {
 		return err
 	}
 	return r.collect(targets, list, name, func(from *scope) (string, []byte, error) { return r.wrap(from, name) })

@@ -47,7 +47,7 @@ func (r *run) parallel(s step) error {
 		return err
 	}
 	if strings.TrimSpace(s.code) == "" {
-		return r.noteChoice(choice)
+		return r.recordChoice(choice)
 	}
 	o := s.options.px
 	resumed, err := view.Resumed(r.work, r.conn, o.resume)
@@ -58,7 +58,7 @@ func (r *run) parallel(s step) error {
 	if task.ID == "" && resumed == nil { // %undo names it
 		task.ID = tasks.NewID()
 	}
-	if err := r.noteChange(s, targets, choice, task.ID); err != nil {
+	if err := r.recordChange(s, targets, choice, task.ID); err != nil {
 		return err
 	}
 	group := r.conn.View(targets...)
@@ -137,8 +137,8 @@ func (r *run) showNotices(report *tasks.StepReport) {
 
 // withRemedy adds to the error of a step where the step has taken effect, and how to complete it.
 func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
-	hasEffects := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
-	if !hasEffects && o.id == "" { // the user can simply run the cell again
+	mayHaveChanged := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
+	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again
 		return err
 	}
 	line := "%%px"
@@ -158,10 +158,10 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 		line += " --memory " + resources.FormatSize(o.memory)
 	}
 	line += " --id " + report.ID
-	if resume := view.StepRest(report); resume != "" {
+	if resume := view.StepResumeValue(report); resume != "" {
 		line += " --resume " + resume
 	}
-	state, purpose := view.StepEffects(report), "To complete the step"
+	state, purpose := view.StepOutcome(report), "To complete the step"
 	if report.Loop != nil {
 		state, purpose = view.LoopSummary(report.Loop), "To continue the loop"
 	}

@@ -105,10 +105,10 @@ func lossNotes(losses []value.Loss, zeros *records.Zeros) (notes []string) {
 		}
 	}
 	for _, column := range places[value.LostOmission] {
-		zeros.NoteFilled(column)
+		zeros.MarkFilled(column)
 	}
 	for _, column := range places[value.LostZero] {
-		zeros.NoteUnknown(column)
+		zeros.MarkUnknown(column)
 	}
 	return append(notes, zeros.Notes()...)
 }

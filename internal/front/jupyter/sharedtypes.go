@@ -17,7 +17,7 @@ import (
 // A value takes the declarations of its type to a namespace that lacks them. It never replaces a declaration there. A type
 // with methods stays behind, because its methods can depend on any function or variable of their namespace.
 
-// prepareTargets makes each target ready for its part of a list with the given type of elements, and notes the change. It checks
+// prepareTargets makes each target ready for its part of a list with the given type of elements, and records the change. It checks
 // all targets before it changes one.
 func (r *run) prepareTargets(s step, targets []string, choice string, from *scope, parts [][]byte, element string) error {
 	where := fmt.Sprintf("a cell that begins with %q", "%%px "+choice)
@@ -34,7 +34,7 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 		return err
 	}
 	r.warnOfVariableAsTarget(s, from, targets[0])
-	if err := r.noteChange(s, targets, choice, ""); err != nil {
+	if err := r.recordChange(s, targets, choice, ""); err != nil {
 		return err
 	}
 	return r.forEach(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })

@@ -49,11 +49,11 @@ func enginesOf(ctx context.Context, conn *tasks.Client, notebook string) ([]stri
 func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []string) (targets []string, choice string, err error) {
 	choice = strings.Join(args, "")
 	if choice == "" {
-		noted, err := readNotes(ctx, conn.Namespace(n.name+notesMark))
+		memo, err := readMemos(ctx, conn.Namespace(n.name+memosMark))
 		if err != nil {
 			return nil, "", err
 		}
-		choice = cmp.Or(noted.Targets, defaultTargets)
+		choice = cmp.Or(memo.Targets, defaultTargets)
 	}
 	selection := choice
 	if count, err := strconv.Atoi(choice); err == nil {
@@ -73,14 +73,14 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 	return targets, choice, nil
 }
 
-// noteChange notes that %%px, %scatter or %push is about to change the targets of a choice. Only %%px has
+// recordChange records that %%px, %scatter or %push is about to change the targets of a choice. Only %%px has
 // the ID of a step.
-func (r *run) noteChange(s step, targets []string, choice, stepID string) error {
+func (r *run) recordChange(s step, targets []string, choice, stepID string) error {
 	info, err := r.show(r.work)
 	if err != nil {
 		return err
 	}
-	return r.changeNotes(r.work, func(n *notes) {
+	return r.changeMemos(r.work, func(n *memos) {
 		n.keepVersionsOf(info)
 		n.Targets, n.Remote, n.RemoteAt = choice, s.magic.name, info.Version
 		n.RemoteStep = ""
@@ -109,7 +109,7 @@ func (r *run) warnOfVariableAsTarget(s step, from *scope, target string) {
 	if _, err := r.conn.Namespace(target).Show(r.work); !errors.Is(err, tasks.ErrNotFound) {
 		return
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil { // the magic reads them again, and reports the error
 		return
 	}
@@ -118,14 +118,14 @@ func (r *run) warnOfVariableAsTarget(s step, from *scope, target string) {
 	r.io.Message(text, s.magic.name, target, s.args[0], cmp.Or(n.Targets, defaultTargets))
 }
 
-// noteChoice makes a choice apply to later magics.
-func (r *run) noteChoice(choice string) error {
-	return r.changeNotes(r.work, func(n *notes) { n.Targets = choice })
+// recordChoice makes a choice apply to later magics.
+func (r *run) recordChoice(choice string) error {
+	return r.changeMemos(r.work, func(n *memos) { n.Targets = choice })
 }
 
-// holdersBeside returns the candidates that have a variable and are not among the targets.
-func (r *run) holdersBeside(targets, candidates []string, name string) ([]string, error) {
-	var holders []string
+// othersWithVariable returns the candidates that have a variable and are not among the targets.
+func (r *run) othersWithVariable(targets, candidates []string, name string) ([]string, error) {
+	var others []string
 	for _, candidate := range candidates {
 		if slices.Contains(targets, candidate) {
 			continue
@@ -137,10 +137,10 @@ func (r *run) holdersBeside(targets, candidates []string, name string) ([]string
 			return nil, err
 		}
 		if slices.ContainsFunc(info.Variables, func(v tasks.VariableInfo) bool { return v.Name == name }) {
-			holders = append(holders, candidate)
+			others = append(others, candidate)
 		}
 	}
-	return holders, nil
+	return others, nil
 }
 
 // removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a function
@@ -153,12 +153,12 @@ func (r *run) removeOldParts(targets []string, name string) error {
 	if err != nil {
 		return err
 	}
-	holders, err := r.holdersBeside(targets, engines, name)
+	others, err := r.othersWithVariable(targets, engines, name)
 	if err != nil {
 		return err
 	}
-	return r.forEach(holders, func(i int) error {
-		in := r.conn.Namespace(holders[i])
+	return r.forEach(others, func(i int) error {
+		in := r.conn.Namespace(others[i])
 		err := in.Delete(r.wait, name)
 		if err != nil && in.SetJSON(r.wait, name, []byte("[]")) == nil {
 			return nil
@@ -170,7 +170,7 @@ func (r *run) removeOldParts(targets []string, name string) error {
 // findParts returns the namespaces that have the parts of a list, for a %gather without TARGETS. It
 // returns an error if the parts could be in others too.
 func (r *run) findParts(name string) ([]string, error) {
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (r *run) findParts(name string) ([]string, error) {
 			return nil, err
 		}
 	}
-	others, err := r.holdersBeside(targets, candidates, name)
+	others, err := r.othersWithVariable(targets, candidates, name)
 	if err != nil || len(others) == 0 {
 		return targets, err
 	}

@@ -15,7 +15,7 @@ import (
 // maxUndoneNames is the number of names in the message of %undo.
 const maxUndoneNames = 10
 
-// asOneChange calls do, which runs the steps. If these create several versions, it notes that one %undo
+// asOneChange calls do, which runs the steps. If these create several versions, it records that one %undo
 // takes all of them back.
 func (r *run) asOneChange(steps []step, do func() error) error {
 	if len(steps) == 1 && steps[0].magic.name == "" || slices.ContainsFunc(steps, func(s step) bool { return s.magic.changesHistory }) {
@@ -30,7 +30,7 @@ func (r *run) asOneChange(steps []step, do func() error) error {
 	defer cancel()
 	after, err := r.show(ctx)
 	if err == nil && after.Version > before.Version+1 {
-		err = r.changeNotes(ctx, func(n *notes) {
+		err = r.changeMemos(ctx, func(n *memos) {
 			n.keepVersionsOf(after)
 			n.Before[after.Version] = before.Version
 		})
@@ -50,7 +50,7 @@ func (r *run) undo(s step) error {
 	if err != nil {
 		return err
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (r *run) undo(s step) error {
 		if n.RemoteStep != "" {
 			refusal = fmt.Errorf(`%w. To take back the step, name it: "%%undo %s"`, refusal, n.RemoteStep)
 		}
-		return cmp.Or(r.changeNotes(r.work, func(n *notes) { n.Remote = "" }), refusal)
+		return cmp.Or(r.changeMemos(r.work, func(n *memos) { n.Remote = "" }), refusal)
 	}
 	from := cmp.Or(n.Restored[info.Version], info.Version)
 	to, known := n.Before[from]
@@ -82,7 +82,7 @@ func (r *run) undo(s step) error {
 	if after.Version != info.Version+1 { // another change happened in between
 		return nil
 	}
-	return r.changeNotes(r.wait, func(n *notes) {
+	return r.changeMemos(r.wait, func(n *memos) {
 		n.keepVersionsOf(after)
 		n.Restored[after.Version] = cmp.Or(n.Restored[to], to)
 		n.setInferred(after.Version, n.inferredAt(to))

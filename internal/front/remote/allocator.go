@@ -141,7 +141,7 @@ func (x *allocator) plan() {
 	count := slurm.Count{Needed: x.needed, Live: len(x.live)}
 	var pending []*allocation
 	for _, a := range x.live {
-		x.noteAccepted(a)
+		x.recordAccepted(a)
 		if !a.joined {
 			count.Coming++
 		}
@@ -163,10 +163,10 @@ func (x *allocator) plan() {
 	x.explain(pending)
 }
 
-func (x *allocator) noteAccepted(a *allocation) {
+func (x *allocator) recordAccepted(a *allocation) {
 	if a.ID() != "" {
 		x.policy.Accepted()
-		x.noteReady()
+		x.recordReady()
 	}
 }
 
@@ -182,7 +182,7 @@ func (x *allocator) measure() error {
 	}
 	x.followFailingJobs(ctx)
 	demand, err := slurm.Measure(ctx, x.farm, &x.shape)
-	x.noteDemand(demand)
+	x.recordDemand(demand)
 	if demand.Misfit != "" {
 		x.tell(slog.LevelWarn, "some tasks get no allocation, because they need a worker with %s", demand.Misfit)
 	}
@@ -200,7 +200,7 @@ func (x *allocator) measureJob(ctx context.Context) error {
 		x.leaveBroken(ctx, j)
 	}
 	demand, err := slurm.MeasureJob(ctx, x.farm, &x.shape, j, x.cfg.Slurm.Inputs)
-	x.noteDemand(demand)
+	x.recordDemand(demand)
 	if demand.Misfit != "" && j.Running == 0 {
 		x.policy.Stop(fmt.Errorf("the job does not fit its allocations: it needs a worker with %s", demand.Misfit))
 		x.drain()
@@ -208,7 +208,7 @@ func (x *allocator) measureJob(ctx context.Context) error {
 	return err
 }
 
-func (x *allocator) noteDemand(d slurm.Demand) {
+func (x *allocator) recordDemand(d slurm.Demand) {
 	x.needed = d.Workers
 	if d.Unasked != "" {
 		x.tell(slog.LevelWarn, "the options of --slurm ask for too little, unless the cluster gives more: the work needs %s", d.Unasked)
@@ -248,7 +248,7 @@ func (x *allocator) submit() {
 	avoided := x.policy.Avoided(now)
 	job, err := slurm.Submit(x.cfg.Slurm.submitted(), avoided)
 	if err != nil {
-		x.noteRefusal(err)
+		x.recordRefusal(err)
 		return
 	}
 	ctx, withdraw := context.WithCancel(x.draining)
@@ -261,7 +261,7 @@ func (x *allocator) submit() {
 	}()
 }
 
-func (x *allocator) noteRefusal(err error) {
+func (x *allocator) recordRefusal(err error) {
 	x.policy.Refused(err, time.Now())
 	if x.policy.Stopped() == nil {
 		x.tell(slog.LevelWarn, "Slurm has not granted an allocation, and farm will ask again: %v", err)
@@ -270,7 +270,7 @@ func (x *allocator) noteRefusal(err error) {
 
 // judge tells the policy how an allocation has ended.
 func (x *allocator) judge(a *allocation) {
-	x.noteAccepted(a)
+	x.recordAccepted(a)
 	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
 	isOwn := x.cfg.Slurm.OneAttempt
 	switch {
@@ -280,7 +280,7 @@ func (x *allocator) judge(a *allocation) {
 	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn): // with OneAttempt, the live ones take no further input
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
-		x.noteRefusal(a.err)
+		x.recordRefusal(a.err)
 	case outlasting != nil:
 		x.policy.Stop(outlasting)
 	case a.yield.Finished, a.yield.Began && a.err == nil:
@@ -289,13 +289,13 @@ func (x *allocator) judge(a *allocation) {
 			x.tell(slog.LevelWarn, "%s: allocation %s has lost its worker: %v", a.Node(), a.ID(), a.err)
 		}
 	case a.err != nil:
-		x.noteUseless(a, a.err)
+		x.recordUseless(a, a.err)
 	case x.needed > 0 && !a.revoked:
-		x.noteUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
+		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
 	}
 }
 
-func (x *allocator) noteUseless(a *allocation, reason error) {
+func (x *allocator) recordUseless(a *allocation, reason error) {
 	x.tell(slog.LevelWarn, "%s: allocation %s has finished no task: %v", a.Node(), a.ID(), reason)
 	x.policy.Useless(fmt.Errorf("on %s: %w", a.Node(), reason), a.submitted, time.Now())
 	mayBeKilled := a.yield.Began || a.revoked // by a task or by a preemption

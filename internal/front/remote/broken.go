@@ -113,8 +113,8 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 		return
 	}
 	for _, w := range status.Workers {
-		rests := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
-		isShunned := rests || len(w.SetAside) > 0
+		isCooling := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
+		isShunned := isCooling || len(w.SetAside) > 0
 		if a := x.allocationOf(w.ID); isSuspect(a) && isShunned && w.Assigned == 0 {
 			x.policy.Avoid(a.Node(), time.Now())
 			x.broken = append(x.broken, a.Node())

@@ -85,15 +85,15 @@ type Fleet struct {
 	mu       sync.Mutex
 	expected map[string]bool // the hosts whose workers are being started or connected again
 
-	calls     sync.Mutex    // serializes the functions of cfg
-	progress  chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
-	working   chan struct{} // closed when the first worker is ready, or Slurm has accepted the first allocation
-	noteReady func()        // closes working
-	settled   chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
-	ended     chan struct{} // closed when no host has a worker any more
-	err       error         // see Err
-	reason    atomic.Value  // see PendingReason
-	shunned   sync.Map      // has the machines on which a granted allocation gets no worker
+	calls       sync.Mutex    // serializes the functions of cfg
+	progress    chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
+	working     chan struct{} // closed when the first worker is ready, or Slurm has accepted the first allocation
+	recordReady func()        // closes working
+	settled     chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
+	ended       chan struct{} // closed when no host has a worker any more
+	err         error         // see Err
+	reason      atomic.Value  // see PendingReason
+	shunned     sync.Map      // has the machines on which a granted allocation gets no worker
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.
@@ -166,7 +166,7 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 func newFleet(cfg Config) *Fleet {
 	f := &Fleet{cfg: cfg, logins: make(chan struct{}, maxLogins), handOver: handOverTime, expected: map[string]bool{},
 		progress: make(chan struct{}, 1), working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
-	f.noteReady = sync.OnceFunc(func() { close(f.working) })
+	f.recordReady = sync.OnceFunc(func() { close(f.working) })
 	return f
 }
 
@@ -204,7 +204,7 @@ func secretFlags() (flags []string) {
 			flags = append(flags, "--local-folder="+stored)
 		}
 	}
-	if dir, err := credential.ConfigFolder(); err == nil { // it has the notes of the nodes
+	if dir, err := credential.ConfigFolder(); err == nil { // it has the memos of the nodes
 		flags = append(flags, "--"+ConfigFlag+"="+credential.StoredPath(dir))
 	}
 	return flags
@@ -234,13 +234,13 @@ func (f *Fleet) ready(host, line string) {
 	if f.cfg.Ready != nil {
 		f.cfg.Ready(host, line)
 	}
-	f.noteReady()
+	f.recordReady()
 }
 
 // errNoWorker is the error if no host has had a ready worker. Notices have given the reasons.
 var errNoWorker = fmt.Errorf("--ssh: %w: no host has a worker", tasks.ErrUnavailable)
 
-func (f *Fleet) noteProgress() {
+func (f *Fleet) recordProgress() {
 	select {
 	case f.progress <- struct{}{}:
 	default:

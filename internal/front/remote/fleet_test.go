@@ -27,11 +27,11 @@ func TestAwait(t *testing.T) {
 				defer close(f.settled)
 				time.Sleep(answerTimeout)
 				for range c.steps {
-					f.noteProgress()
+					f.recordProgress()
 					time.Sleep(c.pause)
 				}
 				if !c.fails {
-					f.noteReady()
+					f.recordReady()
 				}
 			}()
 			if gaveUp, err := f.Await(t.Context(), c.elsewhere); gaveUp != c.gaveUp || !errors.Is(err, c.err) {

@@ -327,6 +327,6 @@ func (h *host) logIn(ctx context.Context) (*login, greeting, error) {
 		l.stop()
 		return nil, g, err
 	}
-	h.noteProgress()
+	h.recordProgress()
 	return l, g, nil
 }

@@ -90,7 +90,7 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	h.tell(slog.LevelInfo, "copying farm (%d MB), once for this version", content.Size()/1e6)
 	progress := func() {
 		stalled.Reset(h.handOver)
-		h.noteProgress()
+		h.recordProgress()
 	}
 	if err := l.install(step, content, progress); err != nil {
 		return false, err

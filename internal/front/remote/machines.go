@@ -26,7 +26,7 @@ func (x *allocator) judgeMachines() {
 			x.policy.Pardon(a.Node())
 		case span.Outcome == "failed":
 			a.counted = true
-			x.noteFailure(ctx, a.Node(), span)
+			x.recordFailure(ctx, a.Node(), span)
 		}
 	}
 	avoided := x.policy.Avoided(time.Now())
@@ -44,8 +44,8 @@ func (x *allocator) judgeMachines() {
 	}
 }
 
-// noteFailure avoids a machine on which an attempt has failed, unless the input is the more likely cause.
-func (x *allocator) noteFailure(ctx context.Context, node string, span tasks.AttemptSpan) {
+// recordFailure avoids a machine on which an attempt has failed, unless the input is the more likely cause.
+func (x *allocator) recordFailure(ctx context.Context, node string, span tasks.AttemptSpan) {
 	t, err := x.farm.Get(ctx, span.Task)
 	hasRetry := err == nil && (t.Finished.IsZero() || t.Attempt > span.Number)
 	leave, acquitted := x.machines.Failed(node, span.Task, hasRetry)

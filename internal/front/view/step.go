@@ -40,8 +40,8 @@ func firstRange(names []string) (part string, count int) {
 	return fmt.Sprintf("%s{%s..%s}", stem, digits, names[count-1][len(stem):]), count
 }
 
-// StepEffects returns one line that says where an incomplete step has taken effect.
-func StepEffects(r *tasks.StepReport) string {
+// StepOutcome returns one line that says where an incomplete step has taken effect.
+func StepOutcome(r *tasks.StepReport) string {
 	var parts []string
 	add := func(what string, names []string) {
 		if len(names) > 0 {
@@ -60,8 +60,8 @@ func StepEffects(r *tasks.StepReport) string {
 // NoNamespaces is the value of --resume for a step of which only messages are left. No namespace has this name.
 const NoNamespaces = "{}"
 
-// StepRest returns the value of --resume that completes a step, or "" for a loop that has not failed.
-func StepRest(r *tasks.StepReport) string {
+// StepResumeValue returns the value of --resume that completes a step, or "" for a loop that has not failed.
+func StepResumeValue(r *tasks.StepReport) string {
 	if r.Loop != nil && r.Loop.State != tasks.Failed {
 		return ""
 	}

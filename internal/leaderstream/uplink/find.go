@@ -142,19 +142,19 @@ func (l *Link) followMembers(ctx context.Context, r *route) {
 	}
 }
 
-// noteGuide records that the node at addr has named the leader, and can relay to it.
-func (l *Link) noteGuide(addr, leader string) {
+// recordGuide records that the node at addr has named the leader, and can relay to it.
+func (l *Link) recordGuide(addr, leader string) {
 	l.dialer.Named(addr, leader)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.guide = addr
 }
 
-// follow asks the leader that the node at from has named, and notes the other members.
+// follow asks the leader that the node at from has named, and records the other members.
 func (s *search) follow(from string, at *api.Location) {
 	s.named = cmp.Or(s.named, at.Cluster)
 	if at.Leader != "" && !at.Leads {
-		s.noteGuide(from, at.Leader)
+		s.recordGuide(from, at.Leader)
 	}
 	s.ask(at.Leader)
 	for _, addr := range at.Nodes {
@@ -250,7 +250,7 @@ func (s *search) refusalIn(a answer) error {
 	if a.err == nil && a.location.Cluster != "" {
 		s.successor = credential.Successor{}
 	} else if !first && slices.Contains(s.cfg.Join, a.addr) {
-		s.successor.Note(a.addr, a.err)
+		s.successor.Record(a.addr, a.err)
 	}
 	switch {
 	case s.successor.Err() != nil:

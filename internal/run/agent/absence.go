@@ -19,8 +19,8 @@ type absence struct {
 	cause  error     // of the newest failure of a stream; can be nil
 }
 
-// noteFailure records why a stream has failed. The caller must not hold the lock.
-func (g *Agent) noteFailure(err error) {
+// recordFailure records why a stream has failed. The caller must not hold the lock.
+func (g *Agent) recordFailure(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.absence.since, g.absence.cause = cmp.Or(g.absence.since, time.Now()), err

@@ -170,7 +170,7 @@ func (g *Agent) Run(ctx context.Context) error {
 		}
 	}
 	connection := leaderstream.New(g.cfg.Dial, session{g, inner}, g.outbox, g.cfg.Log)
-	connection.Echo, connection.Fatal, connection.Failed = g.cfg.Echo, g.cfg.Fatal, g.noteFailure
+	connection.Echo, connection.Fatal, connection.Failed = g.cfg.Echo, g.cfg.Fatal, g.recordFailure
 	disconnected := make(chan error, 1)
 	g.loops.Go(func() {
 		err := connection.Run(inner)

@@ -56,13 +56,17 @@ func (b *bookings) message() *api.Resources {
 	return &api.Resources{Cpus: b.offer.CPUs, Memory: b.offer.Memory, Counted: b.offer.Counted}
 }
 
-func requestOf(a *attempts.Attempt) resources.Amounts { return resources.Of(a.Assign.GetResources()) }
+func requirementOf(a *attempts.Attempt) resources.Amounts {
+	return resources.Of(a.Assign.GetResources())
+}
 
-func (b *bookings) fits(a *attempts.Attempt) bool { return b.sum.Fits(b.offer, b.slots, requestOf(a)) }
+func (b *bookings) fits(a *attempts.Attempt) bool {
+	return b.sum.Fits(b.offer, b.slots, requirementOf(a))
+}
 
 // book gives an attempt that fits its resources, with the first free units.
 func (b *bookings) book(a *attempts.Attempt) {
-	g := Grant{Amounts: requestOf(a)}
+	g := Grant{Amounts: requirementOf(a)}
 	b.sum.Add(g.Amounts)
 	if g.None() {
 		return

@@ -118,7 +118,7 @@ func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest
 		return g.cfg.Chunks.Get(ctx, hashes, have)
 	}
 	if !attempts.IsLarge(key, int(m.Size)) || len(m.Chunks) == 0 {
-		return transfer.AssembleIfRoom(*m, g.cfg.ItemBytes, get)
+		return transfer.AssembleIfFits(*m, g.cfg.ItemBytes, get)
 	}
 	err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
 	if err == nil && b == nil {

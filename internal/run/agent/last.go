@@ -4,8 +4,8 @@ import "farm/internal/run/agent/attempts"
 
 // This file lets an agent end after its last attempts. The caller of each function must hold the lock.
 
-// noteStart refuses all further attempts if the one that starts is the last.
-func (g *Agent) noteStart(a *attempts.Attempt) {
+// refuseAfterLast refuses all further attempts if the one that starts is the last.
+func (g *Agent) refuseAfterLast(a *attempts.Attempt) {
 	if g.cfg.IsLast != nil && g.cfg.IsLast(a.Assign) {
 		g.StartNoMore()
 	}

@@ -36,7 +36,7 @@ func (g *Agent) returnPooled(now time.Time) {
 }
 
 // PoolMemory returns the bytes of the offer that the attempts in ordinary slots leave to pools. These attempts count with
-// their requests or their measured use, whichever is more. pooled is the part of that use which belongs to pools.
+// their requirements or their measured use, whichever is more. pooled is the part of that use which belongs to pools.
 func (g *Agent) PoolMemory(offered, pooled int64) int64 {
 	return offered - max(g.bookings.sum.Asked().Memory, g.use.GetMemory()-pooled)
 }

@@ -47,8 +47,8 @@ func (g *Agent) passSlowReads() {
 
 // startRead returns the started execution of a read, or nil if the read must wait.
 func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
-	request := requestOf(a)
-	needsUnits := len(request.Counted) > 0
+	requirement := requirementOf(a)
+	needsUnits := len(requirement.Counted) > 0
 	if needsUnits && (g.blocked || !g.bookings.fits(a)) {
 		return nil
 	}
@@ -58,8 +58,8 @@ func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
 	}
 	if needsUnits {
 		g.bookings.book(a)
-	} else if !request.None() {
-		g.bookings.grants[a] = Grant{Amounts: request}
+	} else if !requirement.None() {
+		g.bookings.grants[a] = Grant{Amounts: requirement}
 	}
 	x.Start(a)
 	return x
@@ -67,7 +67,7 @@ func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
 
 // finishRead is Finish for a read.
 func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
-	if len(requestOf(a).Counted) > 0 {
+	if len(requirementOf(a).Counted) > 0 {
 		g.bookings.release(a)
 	} else {
 		delete(g.bookings.grants, a)

@@ -50,14 +50,14 @@ func (g *Agent) startAttempts() {
 			passed = append(passed, a)
 		case !g.bookings.fits(a):
 			passed, claims = append(passed, a), append(claims, a)
-			g.bookings.sum.Add(requestOf(a))
+			g.bookings.sum.Add(requirementOf(a))
 		case !g.start(e, a):
 			passed, unready = append(passed, a), append(unready, e.Kind())
 		}
 	}
 	g.blocked = len(claims) > 0
 	for _, a := range claims {
-		g.bookings.sum.Remove(requestOf(a))
+		g.bookings.sum.Remove(requirementOf(a))
 	}
 	for _, a := range slices.Backward(passed) {
 		g.tracker.Requeue(a)
@@ -109,7 +109,7 @@ func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
 	}
 	g.occupy(a)
 	g.tracker.Start(a, x, time.Now())
-	g.noteStart(a)
+	g.refuseAfterLast(a)
 	x.Start(a)
 	return true
 }

@@ -32,8 +32,8 @@ func HashInKey(key string) (h chunk.Hash, ok bool) {
 	return chunk.Hash([]byte(rest)), true
 }
 
-// noteChunkFile reports the change of a record, if the record stands for a file.
-func (o *Overlay) noteChunkFile(key string) {
+// reportChunkFile reports the change of a record, if the record stands for a file.
+func (o *Overlay) reportChunkFile(key string) {
 	if h, ok := HashInKey(key); ok && o.Files != nil {
 		o.Files.Changed(h)
 	}

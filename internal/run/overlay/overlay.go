@@ -198,7 +198,7 @@ func (o *Overlay) Put(key string, value []byte) {
 		value = []byte{}
 	}
 	o.remember(key)
-	o.noteChunkFile(key)
+	o.reportChunkFile(key)
 	o.Current.Put(key, value)
 }
 
@@ -212,7 +212,7 @@ func (o *Overlay) PutJoined(key string, first byte, rest []byte) {
 // Delete implements scheduler.Records.
 func (o *Overlay) Delete(key string) {
 	o.remember(key)
-	o.noteChunkFile(key)
+	o.reportChunkFile(key)
 	o.Current.Put(key, nil)
 }
 

@@ -31,7 +31,7 @@ func TestPinsFitASmallNode(t *testing.T) {
 		}
 		o.Put(fmt.Sprintf("i/order-%d/total", order), []byte("17"))
 	}
-	// The margin is for the spare room in maps, which the estimates cannot know.
+	// The margin is for the spare capacity in maps, which the estimates cannot know.
 	if used, want := liveHeap()-before, memory/pastParts*5/4; used > want {
 		t.Errorf("the pins use %d bytes, want at most %d", used, want)
 	}

@@ -33,12 +33,12 @@ func confineGuard(protected protection) error {
 
 // confinedStarter starts commands in the sandbox.
 type confinedStarter struct {
-	family    descendants
-	protected protection
-	current   atomic.Pointer[run] // for the broker
-	effects   atomic.Uint32       // confine.Effects on the current command
-	rules     confine.CommandRules
-	thread    chan<- *running // to a thread that has entered the rules; can be nil
+	family     descendants
+	protected  protection
+	current    atomic.Pointer[run] // for the broker
+	deviations atomic.Uint32       // confine.Deviations on the current command
+	rules      confine.CommandRules
+	thread     chan<- *running // to a thread that has entered the rules; can be nil
 }
 
 // confineSupervisor prepares a supervisor for commands in the sandbox.
@@ -55,7 +55,7 @@ func confineSupervisor(protected protection) (family, starter, error) {
 // begin passes a command to a thread that is confined as the command must be.
 func (s *confinedStarter) begin(r *running) {
 	s.current.Store(r.run)
-	s.effects.Store(0)
+	s.deviations.Store(0)
 	if s.thread == nil || !s.rules.Current(r.Access) {
 		r.err = s.newThread(r.Access)
 	}
@@ -68,7 +68,7 @@ func (s *confinedStarter) begin(r *running) {
 
 // newThread replaces the thread that starts commands, and its broker.
 func (s *confinedStarter) newThread(access confine.Access) error {
-	s.rest()
+	s.idle()
 	commands, entered := make(chan *running, 1), make(chan error)
 	go func() {
 		runtime.LockOSThread() // for good, so the thread ends with this function
@@ -77,7 +77,7 @@ func (s *confinedStarter) newThread(access confine.Access) error {
 		if err != nil {
 			return
 		}
-		go confine.Broker{MayReach: s.family.reaches, MayChange: s.mayChange, IsPrivate: s.isPrivate, Note: s.note}.Serve(listener)
+		go confine.Broker{MayReach: s.family.reaches, MayChange: s.mayChange, IsPrivate: s.isPrivate, OnDeviation: s.recordDeviation}.Serve(listener)
 		for r := range commands {
 			r.live()
 		}
@@ -102,14 +102,14 @@ func (s *confinedStarter) isPrivate(path string) bool {
 	return withinAny(path, s.current.Load().Folders)
 }
 
-func (s *confinedStarter) note(e confine.Effects) { s.effects.Or(uint32(e)) }
+func (s *confinedStarter) recordDeviation(e confine.Deviations) { s.deviations.Or(uint32(e)) }
 
 func (s *confinedStarter) finish(last *news) {
-	last.Effects = confine.Effects(s.effects.Load())
+	last.Deviations = confine.Deviations(s.deviations.Load())
 	last.Remounted = s.rules.Remounted()
 }
 
-func (s *confinedStarter) rest() {
+func (s *confinedStarter) idle() {
 	s.rules.Release()
 	if s.thread != nil {
 		close(s.thread)

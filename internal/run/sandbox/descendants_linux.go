@@ -67,12 +67,12 @@ func (f descendants) reaches(pid int) bool {
 	if pid >= 0 {
 		return f.has(pid)
 	}
-	inGroup := func(member int) bool { group, _ := unix.Getpgid(member); return group == -pid }
-	return -pid != unix.Getpgrp() && (f.has(-pid) || slices.ContainsFunc(f.members(), inGroup))
+	inGroup := func(process int) bool { group, _ := unix.Getpgid(process); return group == -pid }
+	return -pid != unix.Getpgrp() && (f.has(-pid) || slices.ContainsFunc(f.processes(), inGroup))
 }
 
-// members returns the descendants that /proc lists.
-func (f descendants) members() (pids []int) {
+// processes returns the descendants that /proc lists.
+func (f descendants) processes() (pids []int) {
 	for _, pid := range procfs.Numbers("/proc") {
 		if f.has(pid) {
 			pids = append(pids, pid)
@@ -101,7 +101,7 @@ func (f descendants) signal(pid int, s unix.Signal) int {
 
 // terminate implements family.
 func (f descendants) terminate() {
-	for _, pid := range f.members() {
+	for _, pid := range f.processes() {
 		f.signal(pid, unix.SIGTERM)
 		f.signal(pid, unix.SIGCONT)
 	}
@@ -109,7 +109,7 @@ func (f descendants) terminate() {
 
 // warn implements family.
 func (f descendants) warn(s syscall.Signal, to Audience) (found bool) {
-	for _, pid := range f.members() {
+	for _, pid := range f.processes() {
 		if to.includes(pid, s) {
 			f.signal(pid, s)
 			found = true
@@ -180,18 +180,18 @@ func (f descendants) awaitEmpty(count counter) { f.await(0, count) }
 
 // sample implements family.
 func (f descendants) sample(folders []string, exactAbove int64) sample {
-	members, deleted := f.members(), deletedFiles{}
+	processes, deleted := f.processes(), deletedFiles{}
 	cpu, memory := time.Duration(0), int64(0)
-	each := make([]int64, len(members))
-	for i, pid := range members {
+	each := make([]int64, len(processes))
+	for i, pid := range processes {
 		_, used := procfs.Stat(pid)
 		each[i] = procfs.StatusOf(pid).Held
 		cpu, memory = cpu+used, memory+each[i]
 		deleted.addOpen(pid, folders)
 	}
 	// The sum counts the pages that processes share several times. The exact figure costs much more.
-	if len(members) > 1 && memory > exactAbove {
-		for i, pid := range members {
+	if len(processes) > 1 && memory > exactAbove {
+		for i, pid := range processes {
 			if share, ok := procfs.ShareOf(pid); ok {
 				memory += share - each[i]
 			} else if procfs.StatusOf(pid).Held == 0 {
@@ -199,7 +199,7 @@ func (f descendants) sample(folders []string, exactAbove int64) sample {
 			}
 		}
 	}
-	return sample{cpu: cpu, memory: memory, hiddenBytes: deleted.total(), processes: len(members), binding: firstBinding(members)}
+	return sample{cpu: cpu, memory: memory, hiddenBytes: deleted.total(), processes: len(processes), binding: firstBinding(processes)}
 }
 
 // firstBinding returns the binding of the first process whose main thread can use fewer CPUs than this process.

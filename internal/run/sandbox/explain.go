@@ -17,10 +17,10 @@ import (
 // This file tells users where the sandbox has changed what a command does. The broker knows its own answers. But the
 // kernel reports a denial of Landlock only to the command, so the only trace of that is the command's message.
 
-// effectTexts describes the members of confine.Effects that always matter.
-var effectTexts = []struct {
-	effect confine.Effects
-	text   string
+// deviationTexts describes the bits of confine.Deviations that always matter.
+var deviationTexts = []struct {
+	deviation confine.Deviations
+	text      string
 }{
 	{confine.RefusedChange, "the sandbox has refused to change the mode, owner, times or attributes of a hidden or read-only file"},
 	{confine.RefusedOwner, "the sandbox has refused to give a file another owner or group, because it takes root's privileges"},
@@ -58,8 +58,8 @@ func (t *Tree) Explain(messages string) (notes []string) {
 	if t.sandbox.Plain {
 		return nil
 	}
-	for _, e := range effectTexts {
-		if t.last.Effects&e.effect != 0 {
+	for _, e := range deviationTexts {
+		if t.last.Deviations&e.deviation != 0 {
 			notes = append(notes, e.text)
 		}
 	}
@@ -68,7 +68,7 @@ func (t *Tree) Explain(messages string) (notes []string) {
 		notes = append(notes, mayBeCause+"it runs no 32-bit executables; a worker with --no-sandbox does")
 	}
 	blamesOwner := t.exit.Code != 0 && containsAny(messages, ownerWords)
-	if t.sandbox.hasUserNamespace() && (blamesOwner || t.last.Effects&confine.OtherOwner != 0) {
+	if t.sandbox.hasUserNamespace() && (blamesOwner || t.last.Deviations&confine.OtherOwner != 0) {
 		notes = append(notes, mayBeCause+"other users and groups appear as nobody in it, and files cannot get them; a worker with --no-sandbox keeps them")
 	}
 	line := lastDenial(messages)

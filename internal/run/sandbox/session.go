@@ -27,8 +27,8 @@ func newSession() (family, error) {
 	return session{id}, err
 }
 
-// members returns the processes of the family that have not ended.
-func (f session) members() (found []listed, err error) {
+// processes returns the processes of the family that have not ended.
+func (f session) processes() (found []listed, err error) {
 	all, err := listProcesses()
 	others := map[int][]listed{} // by their parents
 	for _, p := range all {
@@ -50,8 +50,8 @@ func (f session) members() (found []listed, err error) {
 
 // terminate implements family.
 func (f session) terminate() {
-	members, _ := f.members() // killAll follows
-	for _, p := range members {
+	processes, _ := f.processes() // killAll follows
+	for _, p := range processes {
 		_ = unix.Kill(p.pid, unix.SIGTERM) // it may have ended
 		_ = unix.Kill(p.pid, unix.SIGCONT)
 	}
@@ -62,8 +62,8 @@ func (session) warn(syscall.Signal, Audience) bool { return false }
 
 // killAll implements family. It also kills the process groups, in which no fork can overtake the signal.
 func (f session) killAll(int) {
-	members, _ := f.members() // the next round tries again
-	for _, p := range members {
+	processes, _ := f.processes() // the next round tries again
+	for _, p := range processes {
 		if p.group > 1 && p.group != f.id {
 			_ = unix.Kill(-p.group, unix.SIGKILL) // it may have ended
 		}
@@ -79,8 +79,8 @@ func (session) await(child int, count counter) syscall.WaitStatus {
 
 // empty implements family.
 func (f session) empty(counter) bool {
-	members, err := f.members()
-	return len(members) == 0 && err == nil
+	processes, err := f.processes()
+	return len(processes) == 0 && err == nil
 }
 
 // awaitEmpty implements family.
@@ -92,9 +92,9 @@ func (f session) awaitEmpty(count counter) {
 
 // sample implements family. The memory is the sum of the resident sizes, and deleted files are unknown.
 func (f session) sample([]string, int64) sample {
-	members, _ := f.members() // the next sample tries again
-	s := sample{processes: len(members)}
-	for _, p := range members {
+	processes, _ := f.processes() // the next sample tries again
+	s := sample{processes: len(processes)}
+	for _, p := range processes {
 		s.cpu += p.cpu
 		s.memory += p.resident
 	}
@@ -113,7 +113,7 @@ type listed struct {
 func listProcesses() (all []listed, err error) {
 	cmd := exec.Command("/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "rss=", "-o", "time=", "-o", "stat=")
 	cmd.Env = []string{"LC_ALL=C"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that it is no member
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that it is outside the family
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the processes with /bin/ps: %w", err)

@@ -54,7 +54,7 @@ type news struct {
 	CutShort    bool
 	Exceeded    limit
 	Fault       fault
-	Effects     confine.Effects
+	Deviations  confine.Deviations
 	Remounted   string // see confine.CommandRules.Remounted
 }
 
@@ -78,8 +78,8 @@ type starter interface {
 	begin(r *running)
 	// finish adds to the last news of a command how the sandbox has affected it.
 	finish(last *news)
-	// rest releases what the starter keeps for the next command.
-	rest()
+	// idle releases what the starter keeps for the next command.
+	idle()
 }
 
 // plainStarter starts commands without the sandbox.
@@ -89,7 +89,7 @@ func (plainStarter) begin(r *running) { go r.live() }
 
 func (plainStarter) finish(*news) {}
 
-func (plainStarter) rest() {}
+func (plainStarter) idle() {}
 
 type supervisor struct {
 	family
@@ -124,7 +124,7 @@ func supervise(fd int) {
 			}
 			idle = time.After(keepStarter)
 		case <-idle:
-			s.rest()
+			s.idle()
 		case <-s.orphaned:
 			return
 		}
@@ -295,7 +295,7 @@ func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 	return 0
 }
 
-// measure updates the figures of a running command, and notes a limit that it exceeds.
+// measure updates the figures of a running command, and records a limit that it exceeds.
 func (s *supervisor) measure(r *running, n *news) {
 	reaped, exactAbove := time.Duration(r.reapedCPU.Load()), n.Usage.Peak
 	if r.Memory > 0 {

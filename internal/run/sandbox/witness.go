@@ -65,7 +65,7 @@ func witness(fd int) {
 	}
 }
 
-// record notes the time of each SIGCONT to this process while the witness lives.
+// record stores the time of each SIGCONT to this process while the witness lives.
 func (w *Witness) record(continues chan os.Signal) {
 	defer signal.Stop(continues)
 	for {

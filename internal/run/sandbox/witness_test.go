@@ -53,7 +53,7 @@ func BenchmarkWitness(b *testing.B) {
 	}
 }
 
-func TestWitnessNotesSIGCONT(t *testing.T) {
+func TestWitnessRecordsSIGCONT(t *testing.T) {
 	w := must(StartWitness())
 	defer w.Close()
 	check(syscall.Kill(os.Getpid(), syscall.SIGCONT))

@@ -26,7 +26,7 @@ type codeSurvey struct {
 	isGrouped bool   // another text shows that spaces separate thousands
 }
 
-// add notes a text and its number.
+// add records a text and its number.
 func (c *codeSurvey) add(text string, n *number) {
 	if n.hasPower {
 		c.addPower(text, n)
@@ -44,7 +44,7 @@ func (c *codeSurvey) add(text string, n *number) {
 	}
 }
 
-// addPower notes a number with an exponent. Programs write 1.2e4 or 1E+04, and people write 1e4.
+// addPower records a number with an exponent. Programs write 1.2e4 or 1E+04, and people write 1e4.
 func (c *codeSurvey) addPower(text string, n *number) {
 	hasOnlyDigits := digits(text[:len(n.whole)]) && digits(text[len(n.whole)+1:])
 	isUnusual := len(n.whole) > 1 || strings.Contains(text, "E")

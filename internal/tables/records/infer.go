@@ -242,7 +242,7 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	return source.String() + "}"
 }
 
-// nameFields returns the fieldNames, and notes those that the earlier fields have decided.
+// nameFields returns the fieldNames, and records those that the earlier fields have decided.
 func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []string {
 	names := fieldNames(keys, earlier)
 	for i, byOrder := range fieldNames(keys, nil) {

@@ -26,7 +26,7 @@ type jsonReader struct {
 	array   bool // the last record was an array
 	python  bool // a record had one of pythonWords
 
-	block []byte // its spare capacity is the room for the next short records
+	block []byte // its spare capacity is the space for the next short records
 }
 
 // Records of up to shortRecord bytes share blocks of memory, because an allocation costs as much as reading a number.

@@ -176,9 +176,9 @@ func (b *tableReader) noteRow(r *row) {
 	}
 }
 
-// noteEmpty remembers an empty row that is skipped. An empty line can only be meant as a row if
+// recordEmpty remembers an empty row that is skipped. An empty line can only be meant as a row if
 // the table has one column.
-func (b *tableReader) noteEmpty(r *row) {
+func (b *tableReader) recordEmpty(r *row) {
 	switch {
 	case b.ragged:
 	case len(r.cells) > 1:

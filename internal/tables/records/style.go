@@ -57,7 +57,7 @@ func (n *number) provedSign() byte {
 	return 0
 }
 
-// learnOrder notes the order of day and month in a time, if only one is possible.
+// learnOrder records the order of day and month in a time, if only one is possible.
 func (s *style) learnOrder(text string) {
 	if orders := ordersOf(text); orders != bothOrders {
 		s.dates |= orders
@@ -88,7 +88,7 @@ func (b *tableReader) learn(rows []row) {
 	}
 }
 
-// learn notes what a text for a type shows about the style of its column.
+// learn records what a text for a type shows about the style of its column.
 func (c *converter) learn(text string, t *Type) {
 	switch t.Kind {
 	case Integer, Float:

@@ -85,7 +85,7 @@ func (f *fileSurvey) styleOf(column string) style {
 	return f.byName[column].style
 }
 
-// describe notes the types that a file which is not text states for the columns of its table.
+// describe records the types that a file which is not text states for the columns of its table.
 func (f *fileSurvey) describe(source Source, columns []column) {
 	typed, ok := source.(TypedSource)
 	if !ok {
@@ -104,7 +104,7 @@ func (f *fileSurvey) describe(source Source, columns []column) {
 	}
 }
 
-// add notes a cell. conv is the converter of the file.
+// add records a cell. conv is the converter of the file.
 func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 	c := f.byName[column]
 	if c == nil {
@@ -136,7 +136,7 @@ func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 	}
 }
 
-// addRecord notes the members of a record of a JSON file, which can be read together with tables.
+// addRecord surveys the members of a record of a JSON file, which can be read together with tables.
 func (f *fileSurvey) addRecord(record []byte, order DateOrder) {
 	conv := &converter{numbers: notation{usual: allFloats}, order: order}
 	if record[0] != '{' {

@@ -315,7 +315,7 @@ func (b *tableReader) next() (Record, error) {
 			b.noteEnd()
 			return Record{}, io.EOF
 		case b.skips(&r):
-			b.noteEmpty(&r)
+			b.recordEmpty(&r)
 			continue
 		}
 		if err := b.checkWidth(&r); err != nil {

@@ -164,19 +164,19 @@ func (z *Zeros) appendOmitted(b []byte, fields []SchemaField, present []bool, pr
 		switch {
 		case exists && o.zero != nil:
 			b = append(appendKey(b, appendText(nil, f.Name)), o.zero...)
-			z.NoteFilled(prefix + f.Name)
+			z.MarkFilled(prefix + f.Name)
 		case exists || !o.alwaysHas:
-			z.NoteUnknown(prefix + f.Name)
+			z.MarkUnknown(prefix + f.Name)
 		}
 	}
 	return b
 }
 
-// NoteFilled records that a column has a zero that its tag omits.
-func (z *Zeros) NoteFilled(column string) { z.filled[column] = true }
+// MarkFilled records that a column has a zero that its tag omits.
+func (z *Zeros) MarkFilled(column string) { z.filled[column] = true }
 
-// NoteUnknown records that a column lacks such a zero.
-func (z *Zeros) NoteUnknown(column string) { z.unknown[column] = true }
+// MarkUnknown records that a column lacks such a zero.
+func (z *Zeros) MarkUnknown(column string) { z.unknown[column] = true }
 
 // Watch looks at a valid JSON record for signs of omitted zeros, unless its schema, which can be nil, describes it.
 func (z *Zeros) Watch(record json.RawMessage, s *Schema) {

@@ -49,8 +49,8 @@ type PrintedType struct {
 	Text    string // otherwise, the first output that needs text
 }
 
-// noteTime counts a time that is stored in UTC, as a multiple of a unit.
-func (c *Changes) noteTime(column string, t time.Time, unit time.Duration) {
+// countTime counts a time that is stored in UTC, as a multiple of a unit.
+func (c *Changes) countTime(column string, t time.Time, unit time.Duration) {
 	if _, offset := t.Zone(); offset != 0 {
 		c.ZonedTimes.add(column)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Parquet has no durations and no zones. Programs that build on Arrow note them in the metadata, as a
+// Parquet has no durations and no zones. Programs that build on Arrow record them in the metadata, as a
 // schema in the notation FlatBuffers.
 
 // flatTable is a table, list or text of FlatBuffers. Its methods panic if the data is damaged.

@@ -14,7 +14,7 @@ import (
 	"farm/internal/tables/records"
 )
 
-// pandasFrame is what pandas notes about a table in the metadata of a file.
+// pandasFrame is what pandas records about a table in the metadata of a file.
 type pandasFrame struct {
 	Indexes []json.RawMessage `json:"index_columns"` // the name of a column, or the description of a range
 	Columns []pandasColumn
@@ -28,7 +28,7 @@ type pandasColumn struct {
 	Metadata  struct{ Timezone string }
 }
 
-// readPandas returns the notes of pandas, which are empty for the files of other programs.
+// readPandas returns the metadata of pandas, which is empty for the files of other programs.
 func (p *parquetFile) readPandas() *pandasFrame {
 	frame := &pandasFrame{byName: map[string]pandasColumn{}}
 	if text, _ := p.file.Lookup("pandas"); text != "" && json.Unmarshal([]byte(text), frame) != nil {

@@ -40,7 +40,7 @@ func unescapeFolder(text string) string {
 	return text
 }
 
-// cell returns the value of a partition. numpyType is the type that pandas has noted for the column, or "".
+// cell returns the value of a partition. numpyType is the type that pandas has recorded for the column, or "".
 // Without one, only a whole number in its plain spelling is a number, so that 007 keeps its zeros.
 func (p partition) cell(numpyType string, need records.Need) records.Cell {
 	isNumber := p.value != "" && strings.Trim(p.value, "+-.0123456789eE") == "" && json.Valid([]byte(p.value))

@@ -32,8 +32,8 @@ func (p *partColumns) name(raw json.RawMessage, key string, i int) string {
 	return key
 }
 
-// note adds the columns for a value. It stops when there are more than a table can have.
-func (p *partColumns) note(raw json.RawMessage) {
+// observe adds the columns for a value. It stops when there are more than a table can have.
+func (p *partColumns) observe(raw json.RawMessage) {
 	i := 0
 	for key := range records.Parts(raw) {
 		if len(p.names) > records.MaxColumns {

@@ -117,7 +117,7 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		return parquet.DoubleValue(f), ok
 	case records.Time:
 		t, err := time.Parse(time.RFC3339, c.Text)
-		changes.noteTime(column, t, time.Microsecond)
+		changes.countTime(column, t, time.Microsecond)
 		return parquet.Int64Value(t.UnixMicro()), err == nil
 	case records.Bytes:
 		b, err := base64.StdEncoding.DecodeString(c.Text)

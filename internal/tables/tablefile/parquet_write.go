@@ -126,8 +126,8 @@ func (c *columnPlan) schema() *records.Schema {
 	return c.kinds.schema()
 }
 
-// note adds what a row has in the column.
-func (c *columnPlan) note(raw json.RawMessage) {
+// observe adds what a row has in the column.
+func (c *columnPlan) observe(raw json.RawMessage) {
 	switch {
 	case raw == nil:
 		c.lacking = true
@@ -138,9 +138,9 @@ func (c *columnPlan) note(raw json.RawMessage) {
 	case !fitsSchema(c.declared, raw):
 		c.declared, c.kinds, c.printed, c.parts = nil, 0, nil, nil
 	case c.printed != nil:
-		c.printed.note(records.CellOf(raw))
+		c.printed.observe(records.CellOf(raw))
 	case c.parts != nil:
-		c.parts.note(raw)
+		c.parts.observe(raw)
 	}
 }
 
@@ -179,7 +179,7 @@ func makePlan(t *records.Table) (*parquetPlan, error) {
 		mixed = mixed || r.Shape != p.Shape
 		blank = blank || !slices.ContainsFunc(r.Values, hasValue)
 		for i, raw := range r.Values {
-			p.columns[i].note(raw)
+			p.columns[i].observe(raw)
 		}
 		return nil
 	})
@@ -215,7 +215,7 @@ func (p *parquetPlan) fits(r records.TableRow) bool {
 	return r.Shape == p.Shape && (!p.Nulls || slices.ContainsFunc(r.Values, hasValue))
 }
 
-// fileColumns returns the columns of the file, and notes those that cannot have their declared type.
+// fileColumns returns the columns of the file, and records those that cannot have their declared type.
 func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns []records.SchemaField) {
 	p.limitParts(t, changes)
 	taken := lowerNames(t.Columns())
@@ -284,12 +284,12 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 
 // options returns the options of the writer. width is the number of leaves in the columns.
 func (p *parquetPlan) options(columns []records.SchemaField, width int) ([]parquet.WriterOption, error) {
-	note, err := json.Marshal(p.plan)
+	plan, err := json.Marshal(p.plan)
 	if err != nil {
 		return nil, err
 	}
 	schema := parquet.NewSchema("results", groupNode(columns))
-	options := []parquet.WriterOption{schema, parquet.KeyValueMetadata(planKey, string(note)),
+	options := []parquet.WriterOption{schema, parquet.KeyValueMetadata(planKey, string(plan)),
 		parquet.CreatedBy(creator, "1.0.0", "parquet-go"), parquet.Compression(&parquet.Snappy),
 		parquet.DefaultEncoding(&parquet.Plain), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), // for old readers
 		parquet.PageBufferSize(min(parquet.DefaultPageBufferSize, rowGroupBytes/16/width))}

@@ -38,8 +38,8 @@ func newPrintedColumn() *printedColumn {
 	return &printedColumn{kinds: intColumn | uintColumn | floatColumn}
 }
 
-// note adds an output.
-func (p *printedColumn) note(c records.Cell) {
+// observe adds an output.
+func (p *printedColumn) observe(c records.Cell) {
 	var kinds columnKind
 	isNumber := isPrintedNumber(c)
 	if isNumber && !needsLastZero(c.Text) {

@@ -42,7 +42,7 @@ func digitPatternOf(code string) *digitPattern {
 			_, rest, _ = strings.Cut(rest, "]")
 		case sign == '\\' && rest != "":
 			text, rest = rest[:1], rest[1:]
-		case sign == '_' && rest != "": // it leaves room for the next character
+		case sign == '_' && rest != "": // it leaves space for the next character
 			rest = rest[1:]
 		case sign >= 0x80 || strings.IndexByte("-+() ", sign) >= 0:
 			text = string([]byte{sign})

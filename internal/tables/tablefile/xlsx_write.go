@@ -244,7 +244,7 @@ func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	if err != nil || n < firstDay || n >= lastDay+1 {
 		return "", false
 	}
-	w.changes.noteTime(w.names[column], t, time.Millisecond)
+	w.changes.countTime(w.names[column], t, time.Millisecond)
 	return strconv.FormatFloat(n, 'f', -1, 64), true
 }
 

@@ -52,21 +52,21 @@ func ReadWhole(r *wire.Reader) Whole {
 // Notes receives the records of a process. It can be nil.
 type Notes func(Whole)
 
-// Encoded notes that a whole variable was encoded, unless it is small.
+// Encoded records that a whole variable was encoded, unless it is small.
 func (n Notes) Encoded(variable string, bytes int, cause Cause) {
 	if n != nil && bytes >= WholeBytes {
 		n(Whole{Variable: variable, Bytes: bytes, Cause: cause})
 	}
 }
 
-// Decoded notes that a variable was loaded since the given time, unless it is small.
+// Decoded records that a variable was loaded since the given time, unless it is small.
 func (n Notes) Decoded(variable string, bytes int, began time.Time) {
 	if n != nil && bytes >= WholeBytes {
 		n(Whole{Variable: variable, Bytes: bytes, Cause: Decoded, Took: time.Since(began)})
 	}
 }
 
-// In returns the notes for the variables of an imported namespace.
+// In returns the Notes for the variables of an imported namespace.
 func (n Notes) In(namespace string) Notes {
 	if n == nil {
 		return nil

@@ -1,4 +1,4 @@
-// Package awaited lets an interface of farm say that it waits for the tasks which it submits. Without that note, the library
+// Package awaited lets an interface of farm say that it waits for the tasks which it submits. Without that mark, the library
 // takes each task for detached unless the same request waits for it.
 package awaited
 

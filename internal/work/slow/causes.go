@@ -1,6 +1,6 @@
 // Package slow tells users why a task has loaded or encoded a whole large variable, and suggests a remedy.
 //
-// The process of a task notes each such step as a changes.Whole. Its worker adds why the process lacked a value, and puts
+// The process of a task records each such step as a changes.Whole. Its worker adds why the process lacked a value, and puts
 // the records into the outcome. The leader counts them in a [Watch], and gives one task a notice if they repeat. The scheduler
 // never reads an outcome, so none of this depends on the feature level.
 package slow

@@ -52,7 +52,7 @@ func (w *Watch) Add(steps []*api.SlowStep, version uint64, now time.Time) (warni
 		}
 		repeats := w.count(key, version, now) >= Repeats
 		if repeats && warning == "" {
-			w.noteWarned(key.namespace)
+			w.markWarned(key.namespace)
 			warning = fmt.Sprintf("warning: namespace %s is slow: task after task has %s all of %s, because %s; %s",
 				key.namespace, e.verb, key.variable, e.reason, e.remedy)
 		}
@@ -80,7 +80,7 @@ func (w *Watch) count(key seriesKey, version uint64, now time.Time) int {
 	return s.steps + 1
 }
 
-func (w *Watch) noteWarned(namespace string) {
+func (w *Watch) markWarned(namespace string) {
 	if w.warned == nil || len(w.warned) >= maxWatched {
 		w.warned = map[string]bool{}
 	}

@@ -14,8 +14,8 @@ const (
 	advisedSlots = 100
 )
 
-// SlotHolder is a deployment whose calls have slots for which other calls wait.
-type SlotHolder struct {
+// SlotOccupant is a deployment whose calls have slots for which other calls wait.
+type SlotOccupant struct {
 	Deployment string
 	Slots      uint32 // its own ones on each worker, or 0
 }
@@ -23,14 +23,14 @@ type SlotHolder struct {
 // heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor time.
 func (f *finder) heldSlots() {
 	unfilled := f.unfilledSlots()
-	spare := map[SlotHolder]int64{} // thousandths of a CPU below idlePercent, on all workers together
+	spare := map[SlotOccupant]int64{} // thousandths of a CPU below idlePercent, on all workers together
 	for _, w := range f.Status.GetWorkers() {
-		for _, h := range f.SlotHolders[w.Id] {
+		for _, h := range f.SlotOccupants[w.Id] {
 			usable := min(w.Slots, cmp.Or(w.Offers.GetCpus(), w.Slots))
 			spare[h] += int64(usable)*1000*idlePercent/100 - int64(w.UsedMillicpus)
 		}
 	}
-	byName := func(a, b SlotHolder) int { return cmp.Compare(a.Deployment, b.Deployment) }
+	byName := func(a, b SlotOccupant) int { return cmp.Compare(a.Deployment, b.Deployment) }
 	for _, h := range slices.SortedFunc(maps.Keys(spare), byName) {
 		if spare[h] <= 0 || unfilled[h.Deployment] { // more slots would not help
 			continue

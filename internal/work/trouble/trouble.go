@@ -67,8 +67,8 @@ type Facts struct {
 	IdleJobs []IdleJob
 	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
 	ExpiredFailures map[string]ExpiredFailures
-	// SlotHolders has a list for the ID of each worker.
-	SlotHolders map[string][]SlotHolder
+	// SlotOccupants has a list for the ID of each worker.
+	SlotOccupants map[string][]SlotOccupant
 	// Shortages has a list for the ID of each worker.
 	Shortages map[string][]*api.SlotShortage
 	// LostUsers names what has lost chunks, as in "job render".
@@ -122,9 +122,9 @@ func (f *finder) add(kind Kind, subject, remedy, format string, args ...any) *ap
 func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
 
 func (f *finder) nodes() {
-	const makeRoom = `enlarge the disk, or remove namespaces, jobs with "farm job remove", and succeeded tasks with "` + removeSucceeded + `"`
+	const freeDiskSpace = `enlarge the disk, or remove namespaces, jobs with "farm job remove", and succeeded tasks with "` + removeSucceeded + `"`
 	if full := f.Status.GetFull(); full != "" {
-		f.add(Disk, "farm", makeRoom, "no new work until there is room on the disks: %s", full)
+		f.add(Disk, "farm", freeDiskSpace, "no new work until there is room on the disks: %s", full)
 	}
 	var newest uint64
 	majority := 0 // voters that answer, less those that do not
@@ -157,7 +157,7 @@ func (f *finder) nodes() {
 				n.Id, ahead.Abs().Round(time.Second), direction)
 		}
 		if n.Room < 2*n.LeastRoom {
-			f.add(Disk, n.Id, makeRoom, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
+			f.add(Disk, n.Id, freeDiskSpace, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
 		}
 		f.limits(" of node "+n.Id, n.NearLimits)
 	}
@@ -192,12 +192,12 @@ func (f *finder) memory(l *api.LimitUsage) {
 	if feature.OwnBacklogs.In(f.Status.GetLevel()) {
 		refused += " that would add to a backlog"
 	}
-	room := fmt.Sprintf("the %d MiB that node %s has for them, and the largest backlog has %s", l.Max>>20, l.Object, f.Backlog)
+	memory := fmt.Sprintf("the %d MiB that node %s has for them, and the largest backlog has %s", l.Max>>20, l.Object, f.Backlog)
 	switch {
 	case l.Used >= l.Max:
-		f.add(Limit, memoryLimit, remedy, "%s: tasks and namespaces fill %s", refused, room)
+		f.add(Limit, memoryLimit, remedy, "%s: tasks and namespaces fill %s", refused, memory)
 	case Near(l.Used, l.Max):
-		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of %s", l.Used>>20, room)
+		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of %s", l.Used>>20, memory)
 	}
 }
 

@@ -2,7 +2,7 @@ package background
 
 import "sync"
 
-// Mutex is a lock whose holder may wait for other nodes or for a timer. Unlike with sync.Mutex, the
+// Mutex is a lock whose owner may wait for other nodes or for a timer. Unlike with sync.Mutex, the
 // clock of testing/synctest advances while goroutines wait for it. The zero value is unlocked.
 type Mutex struct {
 	once sync.Once

@@ -37,10 +37,10 @@ const (
 
 const (
 	backupPiece = 256 << 10 // bytes in one message
-	// backupRest is the pause after each piece, as a multiple of the time that the node took to read
+	// backupPauseFactor is the pause after each piece, as a multiple of the time that the node took to read
 	// it. So the reads take at most a quarter of one processor, and of the time of the disk.
-	backupRest       = 3
-	backupCheckEvery = 100 * time.Millisecond
+	backupPauseFactor = 3
+	backupCheckEvery  = 100 * time.Millisecond
 )
 
 // Sender sends the backups of a node.
@@ -81,7 +81,7 @@ func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
 	log := n.log.With("by", who.By, "to", security.PeerOf(ctx).String(), "index", h.Index)
 	log.Info("a backup begins", "bytes", h.Bytes)
 	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
-	if err := n.SendBackup(ctx, data, s.Send, BackupStall, n.backupRoom(h)); err != nil {
+	if err := n.SendBackup(ctx, data, s.Send, BackupStall, n.backupSpace(h)); err != nil {
 		log.Warn("a backup was not completed", "because", errs.Reason(err))
 		return err
 	}
@@ -121,19 +121,19 @@ func (n *Sender) oldLeaderApplied(ctx context.Context) uint64 {
 	return 0
 }
 
-// backupRoom returns the space that a backup may occupy in the state file, in bytes.
-func (n *Sender) backupRoom(h *fsm.BackupHeader) uint64 {
-	room := uint64(max(BackupGrowth, h.Bytes))
+// backupSpace returns the space that a backup may occupy in the state file, in bytes.
+func (n *Sender) backupSpace(h *fsm.BackupHeader) uint64 {
+	maxBytes := uint64(max(BackupGrowth, h.Bytes))
 	if free, _, err := n.folder.Space(); err == nil {
-		room = min(room, free/2)
+		maxBytes = min(maxBytes, free/2)
 	}
-	return room
+	return maxBytes
 }
 
 // SendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
-// occupies more than room bytes of the state file. send must return when the stream ends.
-func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
-	limit := n.store.FSM.PinnedBytes() + room
+// occupies more than maxBytes of the state file. send must return when the stream ends.
+func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, maxBytes uint64) error {
+	limit := n.store.FSM.PinnedBytes() + maxBytes
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)
 	go func() {
@@ -154,7 +154,7 @@ func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.
 			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.ID, stall)
 		}
 		if n.store.FSM.PinnedBytes() > limit {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.ID, room>>20)
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.ID, maxBytes>>20)
 		}
 	}
 }
@@ -174,7 +174,7 @@ func sendPieces(ctx context.Context, data io.Reader, send func(*api.BackupData) 
 		if err := send(&api.BackupData{Data: piece[:size]}); err != nil {
 			return err
 		}
-		if !background.Sleep(ctx, min(backupRest*took, backupCheckEvery)) {
+		if !background.Sleep(ctx, min(backupPauseFactor*took, backupCheckEvery)) {
 			return ctx.Err()
 		}
 	}

@@ -44,7 +44,7 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	return found[0].Bytes, nil
 }
 
-// readOwn returns a chunk from the file of this node. If that fails, it notes the chunk for the inventory and returns nil.
+// readOwn returns a chunk from the file of this node. If that fails, it records the chunk for the inventory and returns nil.
 // The error is errs.ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
 func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 	b, err := k.readFile(h, k.dir.ReadSealed)
@@ -52,7 +52,7 @@ func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 		return nil, fmt.Errorf("%w, or cannot read it now: %w", errs.ErrUnreachable, err)
 	}
 	if err != nil {
-		k.inventory.note(true, h)
+		k.inventory.hint(true, h)
 	}
 	return b, nil
 }
@@ -67,7 +67,7 @@ func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) (
 	return b, err
 }
 
-// fetch asks the other members for chunks, and returns those that it got and the rest. If there is a rest and a member
+// fetch asks the other members for chunks, and returns those that it got and the missing ones. If some are missing and a member
 // did not answer, the error is errs.ErrUnreachable.
 func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.Chunk, rest []chunk.Hash, err error) {
 	rest = slices.Clone(hashes)
@@ -143,7 +143,7 @@ func (k *Keeper) repairSome(ctx context.Context, hashes []chunk.Hash) (lost []ch
 	if len(hashes) == 0 {
 		return nil, nil
 	}
-	if err := k.folder.RoomForChunks(len(hashes) * chunk.MaxBytes); err != nil {
+	if err := k.folder.CheckSpaceForChunks(len(hashes) * chunk.MaxBytes); err != nil {
 		return nil, err
 	}
 	found, lost, err := k.fetch(ctx, hashes)

@@ -20,7 +20,7 @@ func TestShortageIsNoLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	k := &Keeper{dir: chunkdir.In(t.TempDir()), inventory: inventory{notes: map[chunk.Hash]bool{}}}
+	k := &Keeper{dir: chunkdir.In(t.TempDir()), inventory: inventory{hints: map[chunk.Hash]bool{}}}
 	h := chunk.HashOf([]byte("intact"))
 	must(k.dir.Write([]chunk.Chunk{{Hash: h, Bytes: []byte("intact")}}))
 	var limit syscall.Rlimit

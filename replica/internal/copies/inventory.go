@@ -15,17 +15,17 @@ import (
 	"farm/scheduler"
 )
 
-// inventory knows which chunks of the state a node lacks. Anybody can add notes, but only Keeper.examine draws conclusions.
+// inventory knows which chunks of the state a node lacks. Anybody can add hints, but only Keeper.examine draws conclusions.
 type inventory struct {
 	wake     chan struct{}
 	notFound chan struct{} // signals that a search on the other nodes has failed
 
 	mu        sync.Mutex
-	notes     map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
+	hints     map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
 	outdated  bool                // all chunks must be examined
-	examining bool                // notes were taken and are not examined yet
-	doubted   bool                // a note may change lacking, or nothing was examined yet
-	clearing  bool                // such notes are being examined
+	examining bool                // hints were taken and are not examined yet
+	doubted   bool                // a hint may change lacking, or nothing was examined yet
+	clearing  bool                // such hints are being examined
 	checked   uint64              // lacking is complete for the log up to this index
 	lacking   map[chunk.Hash]lack
 	digest    chunk.Hash // exclusive or of the keys of lacking
@@ -40,11 +40,11 @@ type lack struct {
 	sought  bool // a search on the other nodes has failed
 }
 
-func (v *inventory) note(suspect bool, hashes ...chunk.Hash) {
+func (v *inventory) hint(suspect bool, hashes ...chunk.Hash) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, h := range hashes {
-		v.notes[h] = v.notes[h] || suspect
+		v.hints[h] = v.hints[h] || suspect
 		_, lacks := v.lacking[h]
 		v.doubted = v.doubted || suspect || lacks
 	}
@@ -52,7 +52,7 @@ func (v *inventory) note(suspect bool, hashes ...chunk.Hash) {
 }
 
 // Changed implements fsm.ChunkKeeper.
-func (k *Keeper) Changed(h chunk.Hash) { k.inventory.note(false, h) }
+func (k *Keeper) Changed(h chunk.Hash) { k.inventory.hint(false, h) }
 
 // Replaced implements fsm.ChunkKeeper.
 func (k *Keeper) Replaced() {
@@ -66,20 +66,20 @@ func (k *Keeper) Replaced() {
 func (v *inventory) hasWork() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.outdated || len(v.notes) > 0 || len(v.lacking) > 0
+	return v.outdated || len(v.hints) > 0 || len(v.lacking) > 0
 }
 
-// begin takes the notes.
-func (v *inventory) begin() (notes map[chunk.Hash]bool, outdated bool) {
+// begin takes the hints.
+func (v *inventory) begin() (hints map[chunk.Hash]bool, outdated bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	notes, outdated = v.notes, v.outdated
+	hints, outdated = v.hints, v.outdated
 	v.clearing, v.doubted = v.doubted, false
-	v.notes, v.outdated, v.examining = map[chunk.Hash]bool{}, false, true
-	return notes, outdated
+	v.hints, v.outdated, v.examining = map[chunk.Hash]bool{}, false, true
+	return hints, outdated
 }
 
-// end records the result of examining the notes that begin returned for an index.
+// end records the result of examining the hints that begin returned for an index.
 func (v *inventory) end(index uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -128,18 +128,18 @@ func (v *inventory) remove(h chunk.Hash) {
 	}
 }
 
-// takeInventory examines the noted chunks. With survey, it also compares all files with the state.
+// takeInventory examines the chunks that have hints. With survey, it also compares all files with the state.
 func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
-	index := k.store.FSM.Applied() // all changes up to here have their notes
-	notes, outdated := k.inventory.begin()
+	index := k.store.FSM.Applied() // all changes up to here have their hints
+	hints, outdated := k.inventory.begin()
 	found := false
 	examine := func(hashes []chunk.Hash) error {
 		for some := range slices.Chunk(hashes, hashesPerView) {
-			found = k.examine(some, notes) || found
+			found = k.examine(some, hints) || found
 		}
 		return ctx.Err()
 	}
-	err := examine(slices.Collect(maps.Keys(notes)))
+	err := examine(slices.Collect(maps.Keys(hints)))
 	if survey || outdated {
 		err = errors.Join(err, examine(k.inventory.all()), k.store.FSM.EachChunkFile(examine), k.dir.List(examine))
 	}
@@ -224,7 +224,7 @@ func (k *Keeper) Report() *api.CopiesReport {
 	v := &k.inventory
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if len(v.notes) == 0 && !v.outdated && !v.examining {
+	if len(v.hints) == 0 && !v.outdated && !v.examining {
 		v.checked = max(v.checked, applied)
 	}
 	r := &api.CopiesReport{Checked: v.checked, Lacking: uint64(len(v.lacking)), Shared: shared}

@@ -25,9 +25,9 @@ const (
 	// tendPause is the least time between two rounds of a keeper.
 	tendPause = 100 * time.Millisecond
 	// surveyEvery is the least time between two comparisons of all files with the state. A long comparison is followed
-	// by surveyRest times its duration.
-	surveyEvery = time.Minute
-	surveyRest  = 100
+	// by surveyPauseFactor times its duration.
+	surveyEvery       = time.Minute
+	surveyPauseFactor = 100
 	// closeTime limits the time for which a stopping node removes files.
 	closeTime = 5 * time.Second
 	// localCloseTime replaces closeTime in a local farm, which may not start again for weeks.
@@ -71,7 +71,7 @@ func New(st *raftstore.Store, data *folder.Folder, others, bulk *peers.Pool, lif
 		window:      semaphore.NewWeighted(store.UploadWindow),
 		uploads:     uploads{tickets: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
 		promises:    promises{tickets: map[chunk.Hash]uint64{}},
-		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), notes: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true, doubted: true},
+		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), hints: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true, doubted: true},
 		damageFound: make(chan struct{}, 1),
 		unused:      map[chunk.Hash]struct{}{},
 	}
@@ -91,7 +91,7 @@ func (k *Keeper) tend(ctx context.Context) {
 		err := k.takeInventory(ctx, survey)
 		if survey {
 			err = errors.Join(err, k.dir.RemoveStaged(stagedTime))
-			nextSurvey = time.Now().Add(max(surveyEvery, surveyRest*time.Since(begun)))
+			nextSurvey = time.Now().Add(max(surveyEvery, surveyPauseFactor*time.Since(begun)))
 		}
 		err = errors.Join(err, k.repair(ctx))
 		if k.needsSweep() && !time.Now().Before(nextSweep) {
@@ -114,7 +114,7 @@ func (k *Keeper) tend(ctx context.Context) {
 	}
 }
 
-// pause waits for a note, but for at least tendPause and at most about limit. It returns false if ctx has ended.
+// pause waits for a hint, but for at least tendPause and at most about limit. It returns false if ctx has ended.
 func (k *Keeper) pause(ctx context.Context, limit time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -131,10 +131,10 @@ func (k *Keeper) write(hashes []chunk.Hash, size int, add func() error) error {
 	if k.closed {
 		return fmt.Errorf("node %s stops", k.store.ID)
 	}
-	if err := k.folder.RoomForChunks(size); err != nil {
+	if err := k.folder.CheckSpaceForChunks(size); err != nil {
 		return err
 	}
-	defer k.inventory.note(false, hashes...)
+	defer k.inventory.hint(false, hashes...)
 	if err := add(); err != nil {
 		return err
 	}

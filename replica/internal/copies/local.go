@@ -23,7 +23,7 @@ func (k *Keeper) LocalFolder() string {
 
 // PrepareStaging reports whether a sender may stage chunks in the folder of this node now.
 func (k *Keeper) PrepareStaging() bool {
-	return k.LocalFolder() != "" && k.folder.RoomForChunks(store.UploadWindow) == nil && k.dir.Create() == nil
+	return k.LocalFolder() != "" && k.folder.CheckSpaceForChunks(store.UploadWindow) == nil && k.dir.Create() == nil
 }
 
 // ReadStaged returns the checked chunks in the staged files of one message.

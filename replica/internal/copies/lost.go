@@ -17,9 +17,9 @@ import (
 const (
 	// maxLostUsers is the number of users of lost chunks that a node names.
 	maxLostUsers = 10
-	// lostUsersEvery is the least time between two searches for them. A long search is followed by lostUsersRest times its duration.
-	lostUsersEvery = 3 * time.Second
-	lostUsersRest  = 20
+	// lostUsersEvery is the least time between two searches for them. A long search is followed by lostUsersPauseFactor times its duration.
+	lostUsersEvery       = 3 * time.Second
+	lostUsersPauseFactor = 20
 	// quickSearch limits the search for which a status waits.
 	quickSearch = 200 * time.Millisecond
 	// distrustTime is the time after finding a damaged file in which Absent reads each file.
@@ -90,7 +90,7 @@ func (k *Keeper) watchLost(ctx context.Context) {
 		}
 		begun := time.Now()
 		k.lostUsers.Store(k.findUsers(ctx))
-		background.Sleep(ctx, max(lostUsersEvery, lostUsersRest*time.Since(begun)))
+		background.Sleep(ctx, max(lostUsersEvery, lostUsersPauseFactor*time.Since(begun)))
 	}
 }
 

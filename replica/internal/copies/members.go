@@ -68,8 +68,8 @@ func (k *Keeper) Remove(ctx context.Context, id string, remove func() error) err
 	}, remove)
 }
 
-// changeVoters pauses uploads, waits until enough holders are complete, and calls change.
-func (k *Keeper) changeVoters(ctx context.Context, holders func() (list []consensus.Server, needed int), change func() error) error {
+// changeVoters pauses uploads, waits until enough nodes are complete, and calls change.
+func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensus.Server, needed int), change func() error) error {
 	if err := k.window.Acquire(ctx, store.UploadWindow); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (k *Keeper) changeVoters(ctx context.Context, holders func() (list []consen
 		if err := k.store.Commit(ctx, &scheduler.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
 			return err
 		}
-		list, needed := holders()
+		list, needed := nodes()
 		if err := k.awaitComplete(ctx, list, needed); err != nil {
 			return err
 		}
@@ -93,16 +93,16 @@ func (k *Keeper) changeVoters(ctx context.Context, holders func() (list []consen
 	return change()
 }
 
-// awaitComplete waits until the needed number of holders has all chunks of the present state.
-func (k *Keeper) awaitComplete(ctx context.Context, holders []consensus.Server, needed int) error {
+// awaitComplete waits until the needed number of nodes has all chunks of the present state.
+func (k *Keeper) awaitComplete(ctx context.Context, nodes []consensus.Server, needed int) error {
 	index := k.store.FSM.Applied()
 	if k.store.FSM.EachChunkFile(func([]chunk.Hash) error { return ErrIncomplete }) == nil {
 		return nil // there are no chunks in files
 	}
 	for end := time.Now().Add(completeWait); ; {
 		c := k.census(ctx, index)
-		incomplete := slices.DeleteFunc(slices.Clone(holders), c.complete)
-		if len(holders)-len(incomplete) >= needed {
+		incomplete := slices.DeleteFunc(slices.Clone(nodes), c.complete)
+		if len(nodes)-len(incomplete) >= needed {
 			return nil
 		}
 		if time.Now().After(end) || !background.Sleep(ctx, completeEvery) {

@@ -13,10 +13,10 @@ import (
 // A node reads all its files in the background, to find damage while other copies are intact. A damaged file is seldom the only
 // one, so the node also begins when it finds one.
 const (
-	firstScrub = time.Hour // after its start
-	scrubEvery = 24 * time.Hour
-	scrubRest  = time.Hour             // least time between two rounds
-	scrubPause = 30 * time.Millisecond // after each file, so that it reads about 8 MiB a second
+	firstScrub    = time.Hour // after its start
+	scrubEvery    = 24 * time.Hour
+	scrubRoundGap = time.Hour             // least time between two rounds
+	scrubPause    = 30 * time.Millisecond // after each file, so that it reads about 8 MiB a second
 )
 
 // scrub reads all files from time to time, until ctx ends.
@@ -24,7 +24,7 @@ func (k *Keeper) scrub(ctx context.Context) {
 	read := func(hashes []chunk.Hash) error {
 		for _, h := range hashes {
 			if _, err := k.dir.Read(h); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				k.inventory.note(true, h)
+				k.inventory.hint(true, h)
 			}
 			if !background.Sleep(ctx, scrubPause) {
 				return ctx.Err()
@@ -32,7 +32,7 @@ func (k *Keeper) scrub(ctx context.Context) {
 		}
 		return nil
 	}
-	for wait := firstScrub; ; wait = scrubEvery - scrubRest {
+	for wait := firstScrub; ; wait = scrubEvery - scrubRoundGap {
 		select {
 		case <-ctx.Done():
 			return
@@ -40,6 +40,6 @@ func (k *Keeper) scrub(ctx context.Context) {
 		case <-time.After(wait):
 		}
 		_ = k.dir.List(read) // the inventory reports a folder that it cannot list
-		background.Sleep(ctx, scrubRest)
+		background.Sleep(ctx, scrubRoundGap)
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestScrubFindsDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &Keeper{dir: chunkdir.In(t.TempDir()), damageFound: make(chan struct{}, 1),
-			inventory: inventory{wake: make(chan struct{}, 1), notes: map[chunk.Hash]bool{}}}
+			inventory: inventory{wake: make(chan struct{}, 1), hints: map[chunk.Hash]bool{}}}
 		sound, damaged := []byte("sound"), chunk.HashOf([]byte("damaged"))
 		if err := k.dir.Write([]chunk.Chunk{{Hash: chunk.HashOf(sound), Bytes: sound}}); err != nil {
 			t.Fatal(err)

@@ -143,7 +143,7 @@ func (k *Keeper) raiseFence(ctx context.Context, ticket uint64) error {
 	if k.store.Level() < scheduler.ChunkFiles {
 		return nil
 	}
-	for range 2 { // if the ticket is the newest index, only the first command makes room for the second
+	for range 2 { // if the ticket is the newest index, only the first command lets the second one pass
 		below := k.uploads.lowestTicket(k.store.FSM.Applied)
 		if fence := k.fence(); fence > ticket || fence >= below {
 			return nil

@@ -54,11 +54,11 @@ type upload struct {
 func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(ticket uint64) error) error {
 	u := &upload{chunks: chunks}
 	u.hashes, u.size = hashesOf(chunks)
-	room := int64(min(u.size, store.UploadWindow))
-	if err := k.window.Acquire(ctx, room); err != nil {
+	weight := int64(min(u.size, store.UploadWindow))
+	if err := k.window.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer k.window.Release(room)
+	defer k.window.Release(weight)
 
 	// The ticket and the members must be from one term of this leader. Every later change of the voters fences that ticket.
 	term, leads := k.store.Raft.IsLeader()
@@ -198,13 +198,13 @@ func majorityOf(voters int) int { return voters/2 + 1 }
 // send stores an upload on another member. With link, it sends no bytes, and the member shares this node's files. ctx limits
 // only the wait for the member's window: a call that has begun continues after the majority has answered.
 func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link bool) error {
-	window, room := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
-	if !window.TryAcquire(room) {
-		if err := window.Acquire(ctx, room); err != nil {
+	window, weight := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
+	if !window.TryAcquire(weight) {
+		if err := window.Acquire(ctx, weight); err != nil {
 			return err
 		}
 	}
-	defer window.Release(room)
+	defer window.Release(weight)
 	_, address, instance := consensus.SplitAddress(to.Address)
 	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.ticket, Hashes: chunk.Hashes(u.hashes)}
 	if link {

@@ -9,7 +9,7 @@ import (
 	"farm/scheduler"
 )
 
-// The leader paces the checkpoints of all workers, so that they leave room in the log for results.
+// The leader paces the checkpoints of all workers, so that they leave space in the log for results.
 const (
 	// CheckpointRate is the number of bytes of checkpoints that the leader saves or loads in a second.
 	CheckpointRate = 16 << 20

@@ -12,7 +12,7 @@ import (
 
 // A busy leader hears its workers late. It must not count that as their silence, because each lost
 // worker would add to its load. The leader's own delay has three forms: a Hello that waits for the log, a
-// report that waits for room in the log, and goroutines that wait for a processor or for the state.
+// report that waits for space in the log, and goroutines that wait for a processor or for the state.
 
 // suspendedAfter is the gap between two ticks from which the machine must have been suspended.
 const suspendedAfter = 500 * time.Millisecond

@@ -35,9 +35,9 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 	}
 }
 
-// noteHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel
+// reportHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel
 // or proxy also closes the connection of a worker that lives.
-func (d *Dispatcher) noteHangUp(stream context.Context, x *session, h *api.Hello) {
+func (d *Dispatcher) reportHangUp(stream context.Context, x *session, h *api.Hello) {
 	relayed := d.store.Level() >= scheduler.ReturningWorkers &&
 		slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
 	if slowlink.NewProbe(stream).HungUp() && !relayed {

@@ -62,7 +62,7 @@ func (d *Dispatcher) Attach(g streams.Worker) error {
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
 	d.Reads.Disconnect(x.reader)
-	d.noteHangUp(g.Context(), x, hello)
+	d.reportHangUp(g.Context(), x, hello)
 	d.streamBroke(x)
 	if errors.Is(context.Cause(ctx), leases.ErrStopped) {
 		return leaderstream.StopError(hello.Worker)

@@ -83,11 +83,11 @@ func (f *Folder) LogSpace() (free, reserve uint64) {
 	if err != nil {
 		return math.MaxInt64, 0
 	}
-	return free, store.RoomToResume(neededOn(size))
+	return free, store.SpaceToResume(neededOn(size))
 }
 
-// RoomForChunks returns an error if files of that many bytes would take the last space of the log, without which the node ends.
-func (f *Folder) RoomForChunks(bytes int) error {
+// CheckSpaceForChunks returns an error if files of that many bytes would take the last space of the log, without which the node ends.
+func (f *Folder) CheckSpaceForChunks(bytes int) error {
 	free, size, err := f.Space()
 	if needed := neededOn(size)/leftForLogShare + uint64(bytes); err == nil && free < needed {
 		return errors.New(Disk{f.Absolute(), free, needed}.String())

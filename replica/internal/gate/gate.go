@@ -147,7 +147,7 @@ func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
 // run accepts connections. Each one is a stranger until handle returns.
 func (g *Gate) run(handle func(context.Context, *socket)) {
 	for number := uint64(0); g.ctx.Err() == nil; number++ {
-		g.awaitRoom()
+		g.waitWhileFull()
 		raw, err := g.inner.Accept()
 		if err != nil {
 			select {
@@ -168,9 +168,9 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 	}
 }
 
-// awaitRoom leaves new connections in the queue of the operating system while the gate is full of callers
+// waitWhileFull leaves new connections in the queue of the operating system while the gate is full of callers
 // that wait for their turns. It does not wait for strangers that are silent or are all refused.
-func (g *Gate) awaitRoom() {
+func (g *Gate) waitWhileFull() {
 	for g.turns.queued() {
 		g.mu.Lock()
 		full, patience := g.strangers.full(), admittingFor-time.Since(g.lastAdmission)

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// startCrowdGate returns a gate with TLS and room for limit strangers, which admits the host friend.
+// startCrowdGate returns a gate with TLS and space for limit strangers, which admits the host friend.
 func startCrowdGate(t *testing.T, limit int) *testGate {
 	public, private, _ := ed25519.GenerateKey(nil)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)

@@ -88,7 +88,7 @@ func (n *Members) describeFullDisks(refusing bool) string {
 		voters++
 		d, known := n.disks.get(s.ID)
 		if refusing {
-			d.Needed = store.RoomToResume(d.Needed)
+			d.Needed = store.SpaceToResume(d.Needed)
 		}
 		switch {
 		case !known: // a node that does not answer cannot store anything

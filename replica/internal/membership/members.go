@@ -268,8 +268,8 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	if !n.store.Leads() {
 		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
 	}
-	if there, rest := n.votersWithout(ctx, q.Id); 2*there <= rest {
-		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is no majority: bring back the others first", q.Id, rest, there)
+	if there, remaining := n.votersWithout(ctx, q.Id); 2*there <= remaining {
+		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is not a majority: bring back the others first", q.Id, remaining, there)
 	}
 	var refusal *api.Error
 	err := n.copies.Remove(ctx, q.Id, func() error {
@@ -291,22 +291,22 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 }
 
-// votersWithout returns the number of voters that would remain without a member (rest), and how
+// votersWithout returns the number of voters that would remain without a member (remaining), and how
 // many of them answer (there).
-func (n *Members) votersWithout(ctx context.Context, id string) (answering, rest int) {
+func (n *Members) votersWithout(ctx context.Context, id string) (answering, remaining int) {
 	answers := make(chan bool)
 	for _, s := range n.store.Raft.Servers() {
 		if s.Voter && s.ID != id {
-			rest++
+			remaining++
 			n.life.Go(func() { answers <- s.ID == n.store.ID || n.MemberInfo(ctx, s) != nil })
 		}
 	}
-	for range rest {
+	for range remaining {
 		if <-answers {
 			answering++
 		}
 	}
-	return answering, rest
+	return answering, remaining
 }
 
 // HandOver implements api.PeersServer. The leader transfers the leadership to another node.

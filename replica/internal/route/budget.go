@@ -17,7 +17,7 @@ import (
 )
 
 // A short call can ask for a long answer, and a caller can have many streams. So all streams share budgets, of which one
-// token gets at most half. Clients repeat what the node refuses for lack of room.
+// token gets at most half. Clients repeat what the node refuses for lack of credit.
 
 // The budgets of a node.
 const (
@@ -34,7 +34,7 @@ const (
 	// memoryParts divides the memory limit of the Go runtime, for lower budgets of answers and of waiting requests on a small node.
 	memoryParts = 4
 
-	// smallAnswer is the size in bytes of an answer that needs no room in a budget.
+	// smallAnswer is the size in bytes of an answer that needs no credit in a budget.
 	smallAnswer = 1 << 10
 )
 
@@ -42,7 +42,7 @@ const (
 type budgets struct {
 	answers, chunks, streams, calls, requests *budget.Budget[string]
 
-	waiting *semaphore.Weighted // bytes that wait for room in requests
+	waiting *semaphore.Weighted // bytes that wait for credit in requests
 }
 
 func newBudgets() budgets {
@@ -57,13 +57,13 @@ func newBudgets() budgets {
 	}
 }
 
-const noRoomForAnswer = "the node holds too many answers that their clients have not taken yet; try again, or use another node"
+const noCreditForAnswer = "the node holds too many answers that their clients have not taken yet; try again, or use another node"
 
 // The refusals of whole streams. Clients connect again after the code Unavailable.
 var (
-	errNoRoomForAnswer = status.Error(codes.Unavailable, noRoomForAnswer)
-	errTooManyStreams  = status.Error(codes.Unavailable, "tokens that may only read have too many streams at this node; try again, or use another node")
-	errTooManyCalls    = status.Error(codes.Unavailable, "tokens that may only read have too many open calls at this node; try again, or use another node")
+	errNoCreditForAnswer = status.Error(codes.Unavailable, noCreditForAnswer)
+	errTooManyStreams    = status.Error(codes.Unavailable, "tokens that may only read have too many streams at this node; try again, or use another node")
+	errTooManyCalls      = status.Error(codes.Unavailable, "tokens that may only read have too many open calls at this node; try again, or use another node")
 )
 
 // admitStream counts a stream or a single call of a token that may only read, until release.
@@ -79,8 +79,8 @@ func (n *Router) admitStream(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// admitLargeCall reports whether there is room for the size of a call of a token that may only read. The call keeps
-// that room until it is answered or dropped. The end of its stream is too early, because a forwarded call outlasts that.
+// admitLargeCall reports whether there is credit for the size of a call of a token that may only read. The call keeps
+// that credit until it is answered or dropped. The end of its stream is too early, because a forwarded call outlasts that.
 func (n *Router) admitLargeCall(c *Call) bool {
 	weight := proto.Size(c.Call) / callMemory
 	if weight == 0 {
@@ -99,7 +99,7 @@ func (n *Router) admitLargeCall(c *Call) bool {
 	return true
 }
 
-// reserveAnswer takes room for an answer. release is nil for a small answer, and if there is no room.
+// reserveAnswer takes credit for an answer. release is nil for a small answer, and if there is no credit.
 func reserveAnswer(answers *budget.Budget[string], token string, m proto.Message) (release func(), fits bool) {
 	size := proto.Size(m)
 	if size <= smallAnswer {
@@ -109,19 +109,19 @@ func reserveAnswer(answers *budget.Budget[string], token string, m proto.Message
 	return release, release != nil
 }
 
-func noRoomReply(seq uint64) *api.Reply {
-	return &api.Reply{Seq: seq, Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: noRoomForAnswer}}
+func noCreditReply(seq uint64) *api.Reply {
+	return &api.Reply{Seq: seq, Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: noCreditForAnswer}}
 }
 
-// reserved is a message with room in a budget. gRPC keeps the bytes of a message after it has accepted it, for as long as
-// the client does not read. So the codec gives the room back when gRPC drops them.
+// reserved is a message with credit in a budget. gRPC keeps the bytes of a message after it has accepted it, for as long as
+// the client does not read. So the codec gives the credit back when gRPC drops them.
 type reserved struct {
 	message any
 	release func()
 }
 
-// withRoom returns what to hand to gRPC for a message. release can be nil, and must permit repeated calls.
-func withRoom(message any, release func()) any {
+// withCredit returns what to hand to gRPC for a message. release can be nil, and must permit repeated calls.
+func withCredit(message any, release func()) any {
 	if release == nil {
 		return message
 	}
@@ -161,8 +161,8 @@ func (l lender) Put(*[]byte) {
 	l.release()
 }
 
-// handleGetParts answers a request for chunks when there is room for them. Only tokens that may only read wait for
-// room, so that no worker waits behind another one.
+// handleGetParts answers a request for chunks when there is credit for them. Only tokens that may only read wait for
+// credit, so that no worker waits behind another one.
 func (n *Router) handleGetParts(ctx context.Context, q *api.GetParts, handle grpc.UnaryHandler) (any, error) {
 	token, onlyReads := n.guard.Reader(ctx)
 	if !onlyReads {
@@ -177,7 +177,7 @@ func (n *Router) handleGetParts(ctx context.Context, q *api.GetParts, handle grp
 		release()
 		return nil, err
 	}
-	return withRoom(found, release), nil
+	return withCredit(found, release), nil
 }
 
 // handleOne answers a single call within the budget of answers.
@@ -189,12 +189,12 @@ func (n *Router) handleOne(ctx context.Context, x *api.Call, handle grpc.UnaryHa
 	}
 	release, fits := reserveAnswer(n.budgets.answers, x.By, r)
 	if !fits {
-		return noRoomReply(r.Seq), nil
+		return noCreditReply(r.Seq), nil
 	}
-	return withRoom(r, release), nil
+	return withCredit(r, release), nil
 }
 
-// reservingWatch is a watch whose last event, which has the task, needs room.
+// reservingWatch is a watch whose last event, which has the task, needs credit.
 type reservingWatch struct {
 	api.Farm_WatchServer
 	answers *budget.Budget[string]
@@ -208,14 +208,14 @@ func (w reservingWatch) Send(e *api.Event) error {
 	}
 	release, fits := reserveAnswer(w.answers, w.token, e)
 	if !fits {
-		return errNoRoomForAnswer
+		return errNoCreditForAnswer
 	}
-	return sendWithRoom(w.SendMsg, e, release)
+	return sendWithCredit(w.SendMsg, e, release)
 }
 
-// sendWithRoom sends a message. release is as for withRoom.
-func sendWithRoom(send func(any) error, message any, release func()) error {
-	err := send(withRoom(message, release))
+// sendWithCredit sends a message. release is as for withCredit.
+func sendWithCredit(send func(any) error, message any, release func()) error {
+	err := send(withCredit(message, release))
 	if err != nil && release != nil {
 		release()
 	}

@@ -11,17 +11,17 @@ import (
 
 // Call is the request of a client, with the function that sends the answer. Reply must be
 // called exactly once and must not block. Any goroutine may call it. If the client's stream has
-// ended, the call needs no answer, but must free its room: see DropIfAbandoned.
+// ended, the call needs no answer, but must free its credit: see DropIfAbandoned.
 type Call struct {
 	*api.Call
-	Stream     *Stream          // the client's stream; nil if the call does not depend on one
-	Limited    *scheduler.Token // token of the call if it has patterns; set by authorize
-	Reply      func(*api.Reply)
-	waitsUntil time.Time // end of the wait for a leader; zero before that wait
-	RoomWait   *RoomWait // of a submission that may wait for room; set by the leader
-	doubt      doubt
-	freeRoom   func() // nil unless the call counts in the budget of requests
-	keptBytes  int64  // its part of leaderLink.keptBytes
+	Stream        *Stream          // the client's stream; nil if the call does not depend on one
+	Limited       *scheduler.Token // token of the call if it has patterns; set by authorize
+	Reply         func(*api.Reply)
+	waitsUntil    time.Time // end of the wait for a leader; zero before that wait
+	RoomWait      *RoomWait // of a submission that may wait for room; set by the leader
+	doubt         doubt
+	releaseCredit func() // nil unless the call counts in the budget of requests
+	keptBytes     int64  // its part of leaderLink.keptBytes
 }
 
 // Fail answers a call with an error. If the error is final and the state may be behind, the call starts
@@ -56,7 +56,7 @@ type RoomWait struct {
 	Task         scheduler.Submit // without its body
 	ForMemory    bool             // it waits for memory, and not for a place in its queue or namespace
 	Why          string           // message of the scheduler that refused the submission
-	Timer        *time.Timer      // fires at Until; nil until the submission enters the room
+	Timer        *time.Timer      // fires at Until; nil until the submission enters the waiting room
 	Bytes        int64            // its part of MaxKeptRequestBytes
 	Emptied      bool             // the submission has lost its work, because that limit was reached
 	Recalled     bool             // the client has been asked to repeat the submission, and this call only keeps its position

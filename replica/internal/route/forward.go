@@ -34,7 +34,7 @@ const forwardRetryPause = 20 * time.Millisecond
 // add accepts a call. New calls are forwarded at once, and returned calls after
 // forwardRetryPause.
 func (h *forwarder) add(c *Call) {
-	if c.Op == nil && c.freeRoom != nil { // see leaderLink.noticed
+	if c.Op == nil && c.releaseCredit != nil { // see leaderLink.noticed
 		c.Fail(api.Code_UNAVAILABLE, "the leader has changed; repeat the request")
 		return
 	}
@@ -152,7 +152,7 @@ type leaderLink struct {
 	pending map[uint64]*Call
 	closed  bool
 
-	keptBytes int64 // size of the pending calls that have their data but no room; only receive uses it
+	keptBytes int64 // size of the pending calls that have their data but no credit; only receive uses it
 }
 
 func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, error) {
@@ -184,7 +184,7 @@ func (l *leaderLink) send(calls []*Call) {
 		l.seq++
 		x := proto.CloneOf(c.Call)
 		x.Seq, x.Forwarded = l.seq, true
-		if notices && c.freeRoom != nil {
+		if notices && c.releaseCredit != nil {
 			x.Seq |= wantsNotice
 		}
 		c.keptBytes = 0
@@ -202,7 +202,7 @@ func (l *leaderLink) send(calls []*Call) {
 	}
 	if !notices {
 		for _, c := range calls {
-			c.FreeRoom()
+			c.ReleaseCredit()
 		}
 	}
 }
@@ -234,7 +234,7 @@ func (l *leaderLink) receive() {
 	}
 }
 
-// noticed frees the room of a call that now waits at the leader. Beyond MaxKeptRequestBytes the call loses its operation, so its
+// noticed frees the credit of a call that now waits at the leader. Beyond MaxKeptRequestBytes the call loses its operation, so its
 // client must repeat it for another leader.
 func (l *leaderLink) noticed(seq uint64) {
 	l.mu.Lock()
@@ -249,7 +249,7 @@ func (l *leaderLink) noticed(seq uint64) {
 	} else {
 		c.Op = nil
 	}
-	c.FreeRoom()
+	c.ReleaseCredit()
 }
 
 func (l *leaderLink) answer(r *api.Reply) {

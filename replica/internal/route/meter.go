@@ -15,9 +15,9 @@ const (
 	poolFactor = 4
 )
 
-// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the share has no room for a
+// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the share has no credit for a
 // frame, and gRPC then closes the connection. To wait instead could be a deadlock, because the rest of a message that has
-// room can come behind that frame.
+// credit can come behind that frame.
 //
 // A stream counts until its end passes the connection. Its handler can end much earlier, if the client does not read.
 type meteredConn struct {
@@ -59,7 +59,7 @@ func (c *meteredConn) Read(b []byte) (int, error) {
 		c.end(f.stream)
 	case dataFrame:
 		if !c.admitData(f) {
-			return 0, errNoRoomForMessage
+			return 0, errNoCreditForMessage
 		}
 	}
 	return n, err
@@ -91,7 +91,7 @@ func (c *meteredConn) Close() error {
 	return c.Conn.Close()
 }
 
-// begin counts the stream whose headers gRPC has just read. It returns nil if there is no room.
+// begin counts the stream whose headers gRPC has just read. It returns nil if there is no credit.
 func (c *meteredConn) begin(metadataBytes int) *meteredStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +103,7 @@ func (c *meteredConn) begin(metadataBytes int) *meteredStream {
 	return s
 }
 
-// admitData reports whether there is room for a frame. gRPC drops the frames of streams that have ended.
+// admitData reports whether there is credit for a frame. gRPC drops the frames of streams that have ended.
 func (c *meteredConn) admitData(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,14 +137,14 @@ func (s *meteredStream) takeLocked(unread, buffers int) bool {
 	return true
 }
 
-// take counts further unread bytes, unless there is no room for them or the stream has ended.
+// take counts further unread bytes, unless there is no credit for them or the stream has ended.
 func (s *meteredStream) take(n int) (taken, ended bool) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	return s.takeLocked(n, 0), s.ended
 }
 
-// give gives back the room of decoded bytes. The remaining bytes keep as much as they can need at worst.
+// give gives back the credit of decoded bytes. The remaining bytes keep as much as they can need at worst.
 func (s *meteredStream) give(n int) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()

@@ -73,7 +73,7 @@ func TestMeterFollowsStreams(t *testing.T) {
 	}
 }
 
-// A call can end while the node decompresses its request. Only a lack of room may close the connection.
+// A call can end while the node decompresses its request. Only a lack of credit may close the connection.
 func TestEndedStreamLeavesItsConnectionOpen(t *testing.T) {
 	const size = 1 << 20
 	closed := false

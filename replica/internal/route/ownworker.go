@@ -43,7 +43,7 @@ func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 // they can prove a level that the state of this node has not reached yet.
 func (n *Router) OwnLevel() uint64 { return max(n.store.Level(), n.assignedLevel.Load()) }
 
-// ownStream is the stream of the node's own worker. It notes the level that its tasks prove.
+// ownStream is the stream of the node's own worker. It records the level that its tasks prove.
 type ownStream struct {
 	leaderstream.Stream
 	n *Router

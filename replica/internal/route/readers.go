@@ -37,7 +37,7 @@ const (
 // messagePrefixBytes is the size of what gRPC sends before each message.
 const messagePrefixBytes = 5
 
-var errNoRoomForMessage = status.Error(codes.Unavailable, "tokens that may only read have sent too much to this node; try again, or use another node")
+var errNoCreditForMessage = status.Error(codes.Unavailable, "tokens that may only read have sent too much to this node; try again, or use another node")
 
 // ReaderServer is the gRPC server for tokens that may only read. gRPC accepts several MiB for each stream before a handler
 // runs, so this server counts the bytes on the connections. Other tokens do not get here: their uploads can
@@ -104,7 +104,7 @@ func (r *ReaderServer) beginStream(ctx context.Context, info *tap.Info) (context
 			return context.WithValue(ctx, streamKey{}, s), nil
 		}
 	}
-	return ctx, errNoRoomForMessage
+	return ctx, errNoCreditForMessage
 }
 
 // RegisterService implements grpc.ServiceRegistrar. It wraps the single calls, because gRPC decodes their requests before
@@ -140,7 +140,7 @@ type inboxStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s inboxStream) RecvMsg(m any) error { return s.in.receive(m) }
 
-// inbox receives the messages of one stream. A decoded message has room until the handler asks for the next one.
+// inbox receives the messages of one stream. A decoded message has credit until the handler asks for the next one.
 type inbox struct {
 	ctx     context.Context
 	stream  *meteredStream
@@ -149,7 +149,7 @@ type inbox struct {
 	message any             // what the codec fills
 
 	mu      sync.Mutex
-	release func() // gives back the room of the last message; can be nil
+	release func() // gives back the credit of the last message; can be nil
 }
 
 func (r *ReaderServer) newInbox(ctx context.Context, next func(any) error) *inbox {
@@ -164,7 +164,7 @@ func (in *inbox) receive(m any) error {
 	return err
 }
 
-// hold gives back the room of the last message, and keeps the given room unless the stream has ended.
+// hold gives back the credit of the last message, and keeps the given credit unless the stream has ended.
 func (in *inbox) hold(release func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -177,7 +177,7 @@ func (in *inbox) hold(release func()) {
 	}
 }
 
-// readerCodec decodes a message when there is room for the result.
+// readerCodec decodes a message when there is credit for the result.
 type readerCodec struct{ encoding.CodecV2 }
 
 // Unmarshal implements encoding.CodecV2.
@@ -250,7 +250,7 @@ func (w meteredWriter) Write(b []byte) (int, error) {
 		return 0, context.Canceled
 	case !taken:
 		_ = w.stream.conn.Close() // after an error of the codec, the client would not try again
-		return 0, errNoRoomForMessage
+		return 0, errNoCreditForMessage
 	}
 	return w.to.Write(b)
 }

@@ -17,27 +17,27 @@ import (
 )
 
 // A node holds several copies of a request until the log has it. So the requests that bring data share one budget. A message
-// without room waits, and the node reads no more of its stream meanwhile, which slows the client down and keeps the order of its
+// without credit waits, and the node reads no more of its stream meanwhile, which slows the client down and keeps the order of its
 // calls. If too many messages wait, the node ends the stream, and the client repeats its calls in their order.
 //
-// A call has room only while it waits for the log or for a leader, never while it waits for a task or for its client.
-// Reads, cancellations, removals and the messages of workers need no room.
+// A call has credit only while it waits for the log or for a leader, never while it waits for a task or for its client.
+// Reads, cancellations, removals and the messages of workers need no credit.
 const (
 	// MaxRequestBytes is the size of the requests with inputs or values that are on their way to the log.
 	MaxRequestBytes = 16 << 20
-	// MaxWaitingRequestBytes is the size of the requests that wait for that room, with the data that gRPC can hold behind them, and
+	// MaxWaitingRequestBytes is the size of the requests that wait for that credit, with the data that gRPC can hold behind them, and
 	// of the chunks that clients are uploading.
 	MaxWaitingRequestBytes = 192 << 20
 	// MaxKeptRequestBytes is the size of the requests that a node keeps because it may have to start them again: a leader for
 	// full queues, and a follower for the next leader. The node forgets the data of further requests, and asks their clients for it.
 	MaxKeptRequestBytes = 32 << 20
 
-	// smallRequest is the size in bytes of a call that needs no room. MaxCallsPerStream limits the number of such calls.
+	// smallRequest is the size in bytes of a call that needs no credit. MaxCallsPerStream limits the number of such calls.
 	smallRequest = 1 << 10
 )
 
-// A forwarded call has its room on the follower, because the calls of all its clients share one stream to the leader, which must
-// not wait. The follower sets wantsNotice in the Seq of such a call. If the call frees its room before it is answered, the
+// A forwarded call has its credit on the follower, because the calls of all its clients share one stream to the leader, which must
+// not wait. The follower sets wantsNotice in the Seq of such a call. If the call frees its credit before it is answered, the
 // leader sends a notice: an empty reply whose Seq also has isNotice.
 const (
 	wantsNotice = 1 << 62
@@ -45,9 +45,9 @@ const (
 	noticeLevel = scheduler.EndedUploads // feature level from which every leader sends notices
 )
 
-const noRoomForRequest = "the node is busy with the inputs of other requests; try again"
+const noCreditForRequest = "the node is busy with the inputs of other requests; try again"
 
-var errNoRoomForRequest = status.Error(codes.Unavailable, noRoomForRequest)
+var errNoCreditForRequest = status.Error(codes.Unavailable, noCreditForRequest)
 
 // DataBytes returns the size of a call that brings data, or 0 if the call is too small to count in a budget.
 func (c *Call) DataBytes() int64 {
@@ -60,7 +60,7 @@ func (c *Call) DataBytes() int64 {
 	return 0
 }
 
-// admitRequests waits for room for the calls of one message. They keep it until each call is answered or has called FreeRoom, even
+// admitRequests waits for credit for the calls of one message. They keep it until each call is answered or has called ReleaseCredit, even
 // if their client leaves. s is the stream that brings further messages, or nil.
 func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) error {
 	var large []*Call
@@ -76,16 +76,16 @@ func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) er
 	if total == 0 {
 		return nil
 	}
-	release, err := n.takeRequestRoom(ctx, large[0].By, total, s)
+	release, err := n.takeRequestCredit(ctx, large[0].By, total, s)
 	if err != nil {
 		return err
 	}
-	shareRoom(large, release)
+	shareCredit(large, release)
 	return nil
 }
 
-// takeRequestRoom waits for room. s is as for admitRequests.
-func (n *Router) takeRequestRoom(ctx context.Context, token string, size int64, s *Stream) (release func(), err error) {
+// takeRequestCredit waits for credit. s is as for admitRequests.
+func (n *Router) takeRequestCredit(ctx context.Context, token string, size int64, s *Stream) (release func(), err error) {
 	if release := n.budgets.requests.TryTake(token, size); release != nil {
 		return release, nil
 	}
@@ -94,7 +94,7 @@ func (n *Router) takeRequestRoom(ctx context.Context, token string, size int64, 
 		held += streams.Window
 	}
 	if !n.budgets.waiting.TryAcquire(held) {
-		return nil, errNoRoomForRequest
+		return nil, errNoCreditForRequest
 	}
 	defer n.budgets.waiting.Release(held)
 	ctx, cancel := context.WithCancel(ctx)
@@ -108,44 +108,44 @@ func (n *Router) takeRequestRoom(ctx context.Context, token string, size int64, 
 	return release, nil
 }
 
-// shareRoom calls release when the last of some calls has freed its room.
-func shareRoom(calls []*Call, release func()) {
+// shareCredit calls release when the last of some calls has freed its credit.
+func shareCredit(calls []*Call, release func()) {
 	var left atomic.Int64
 	left.Store(int64(len(calls)))
 	for _, c := range calls {
-		c.freeRoom = sync.OnceFunc(func() {
+		c.releaseCredit = sync.OnceFunc(func() {
 			if left.Add(-1) == 0 {
 				release()
 			}
 		})
 		reply := c.Reply
 		c.Reply = func(r *api.Reply) {
-			c.freeRoom()
+			c.releaseCredit()
 			reply(r)
 		}
 	}
 }
 
-// prepareNotice lets a forwarded call free its room on the follower.
+// prepareNotice lets a forwarded call free its credit on the follower.
 func (c *Call) prepareNotice() {
 	if c.Seq&wantsNotice != 0 {
-		c.freeRoom = sync.OnceFunc(func() { c.Stream.notify(c.Seq | isNotice) })
+		c.releaseCredit = sync.OnceFunc(func() { c.Stream.notify(c.Seq | isNotice) })
 	}
 }
 
-// FreeRoom takes a call out of the budget of requests. It must come before a long wait, and before a call is dropped without an answer.
-func (c *Call) FreeRoom() {
-	if c.freeRoom != nil {
-		c.freeRoom()
+// ReleaseCredit takes a call out of the budget of requests. It must come before a long wait, and before a call is dropped without an answer.
+func (c *Call) ReleaseCredit() {
+	if c.releaseCredit != nil {
+		c.releaseCredit()
 	}
 }
 
-// DropIfAbandoned reports whether the client of a call has left. The call then needs no answer, and has freed its room.
+// DropIfAbandoned reports whether the client of a call has left. The call then needs no answer, and has freed its credit.
 func (c *Call) DropIfAbandoned() bool {
 	if !c.Stream.IsClosed() {
 		return false
 	}
-	c.FreeRoom()
+	c.ReleaseCredit()
 	return true
 }
 
@@ -164,5 +164,5 @@ func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grp
 	if ofWorker {
 		return handle(ctx, q)
 	}
-	return &api.PartsKept{Error: &api.Error{Code: api.Code_UNAVAILABLE, Reason: api.Reason_NO_ROOM, Message: noRoomForRequest}}, nil
+	return &api.PartsKept{Error: &api.Error{Code: api.Code_UNAVAILABLE, Reason: api.Reason_NO_ROOM, Message: noCreditForRequest}}, nil
 }

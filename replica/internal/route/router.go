@@ -149,7 +149,7 @@ func (n *Router) Do(g api.Farm_DoServer) error {
 	go func() { received <- n.receive(g, s) }() // ends with the stream, at the latest when Do returns
 	select {
 	case err := <-received:
-		if errors.Is(err, errNoRoomForRequest) {
+		if errors.Is(err, errNoCreditForRequest) {
 			cancel()
 			wg.Wait()
 			_ = g.Send(&api.Replies{}) // a client that hears nothing takes the farm for unreachable, and gives up
@@ -163,7 +163,7 @@ func (n *Router) Do(g api.Farm_DoServer) error {
 }
 
 // receive handles calls until the client disconnects or closes its side. It returns an error only if there is no
-// room for the calls.
+// credit for the calls.
 func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 	reply, replyToRead := s.reply, s.replyToRead // two closures for all calls
 	for s.awaitReader(g.Context()) {

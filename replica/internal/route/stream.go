@@ -29,7 +29,7 @@ type Stream struct {
 	// The stream's part in the budgets of the node. release gives it back.
 	token    string
 	answers  *budget.Budget[string]
-	room     map[*api.Reply]func() // releases the room of each large answer that is not sent yet
+	credit   map[*api.Reply]func() // releases the credit of each large answer that is not sent yet
 	calls    *budget.Share         // nil unless the token may only read
 	admitted int                   // calls that count in that share
 
@@ -78,34 +78,34 @@ func (s *Stream) notify(seq uint64) {
 	background.Signal(s.hasReplies)
 }
 
-// replyToRead is reply for an answer that the client can ask for again if there is no room for it.
+// replyToRead is reply for an answer that the client can ask for again if there is no credit for it.
 func (s *Stream) replyToRead(r *api.Reply) {
 	release, fits := reserveAnswer(s.answers, s.token, r)
 	switch {
 	case !fits:
-		r = noRoomReply(r.Seq)
-	case release != nil && !s.keepRoom(r, release):
+		r = noCreditReply(r.Seq)
+	case release != nil && !s.keepCredit(r, release):
 		release()
 		return
 	}
 	s.reply(r)
 }
 
-// keepRoom remembers the room of an answer. It returns false if the stream is closed.
-func (s *Stream) keepRoom(r *api.Reply, release func()) bool {
+// keepCredit remembers the credit of an answer. It returns false if the stream is closed.
+func (s *Stream) keepCredit(r *api.Reply, release func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
-	if s.room == nil {
-		s.room = map[*api.Reply]func(){}
+	if s.credit == nil {
+		s.credit = map[*api.Reply]func(){}
 	}
-	s.room[r] = release
+	s.credit[r] = release
 	return true
 }
 
-// admitCalls reports whether there is room for n new calls.
+// admitCalls reports whether there is credit for n new calls.
 func (s *Stream) admitCalls(n int) bool {
 	if s.calls == nil {
 		return true
@@ -119,29 +119,29 @@ func (s *Stream) admitCalls(n int) bool {
 	return true
 }
 
-// handOver ends the calls of some replies. It returns the function that releases their room, or nil if they have none.
+// handOver ends the calls of some replies. It returns the function that releases their credit, or nil if they have none.
 func (s *Stream) handOver(replies []*api.Reply) func() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dismissCalls(len(replies))
-	if len(s.room) == 0 {
+	if len(s.credit) == 0 {
 		return nil
 	}
-	var room []func()
+	var credit []func()
 	for _, r := range replies {
-		if release := s.room[r]; release != nil {
-			room = append(room, release)
-			delete(s.room, r)
+		if release := s.credit[r]; release != nil {
+			credit = append(credit, release)
+			delete(s.credit, r)
 		}
 	}
 	return func() {
-		for _, release := range room {
+		for _, release := range credit {
 			release()
 		}
 	}
 }
 
-// dismissCalls gives back the room of up to n calls. The caller must hold mu.
+// dismissCalls gives back the credit of up to n calls. The caller must hold mu.
 func (s *Stream) dismissCalls(n int) {
 	n = min(n, s.admitted)
 	if n > 0 {
@@ -170,10 +170,10 @@ func (s *Stream) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dismissCalls(s.admitted)
-	for _, release := range s.room {
+	for _, release := range s.credit {
 		release()
 	}
-	s.room = nil
+	s.credit = nil
 }
 
 // IsClosed reports whether the client no longer reads replies. It returns false for a nil
@@ -210,7 +210,7 @@ func (s *Stream) write(ctx context.Context, send func(any) error) error {
 			if n == 1 {
 				out[0] = orTooLarge(out[0])
 			}
-			if err := sendWithRoom(send, &api.Replies{Replies: out[:n]}, release); err != nil {
+			if err := sendWithCredit(send, &api.Replies{Replies: out[:n]}, release); err != nil {
 				return err
 			}
 			clear(out[:n]) // the rest may have to wait long

@@ -69,7 +69,7 @@ func (x *change) start() {
 	})
 	switch {
 	case !x.remove && !largeRequest && n.setQueues.join(x, !exists || manyItems):
-		x.c.FreeRoom() // the queue can wait for a long task
+		x.c.ReleaseCredit() // the queue can wait for a long task
 	case largeRequest || largeNamespace:
 		n.life.Go(func() { x.submit(x.plan()) })
 	default:
@@ -132,7 +132,7 @@ func (x *change) awaitEarlierCall(id string) (exists bool) {
 		exists = t != nil && t.Namespace == x.q.Namespace && t.By == x.c.By
 	})
 	if exists {
-		x.c.FreeRoom()
+		x.c.ReleaseCredit()
 		n.thenIfFinished(id, n.waiters.add(id, x.c.Stream, func(e ending) { x.finish(e.task) }), x.finish)
 	}
 	return exists

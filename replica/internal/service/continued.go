@@ -23,8 +23,8 @@ type continuedJobs struct {
 	runs map[string]string // OpenJob.run by job
 }
 
-// note remembers the map that has continued a job. The empty run forgets the job.
-func (j *continuedJobs) note(term uint64, job, run string) {
+// record remembers the map that has continued a job. The empty run forgets the job.
+func (j *continuedJobs) record(term uint64, job, run string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.term != term || len(j.runs) >= maxContinued {
@@ -45,7 +45,7 @@ func (j *continuedJobs) byAnother(term uint64, job, run string) bool {
 	return j.term == term && last != "" && last != run
 }
 
-// openJob opens a job, and notes the map if the farm accepts it.
+// openJob opens a job, and records the map if the farm accepts it.
 func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
 	o := apiconv.OperationOf(c.Call)
 	if q.GetRun() == "" || len(q.Run) > maxRunBytes {
@@ -63,7 +63,7 @@ func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
 	o.Reply = func(s *scheduler.State) *api.Reply {
 		r := show(s)
 		if r.GetJob() != nil {
-			n.continued.note(term, q.Id, continuing)
+			n.continued.record(term, q.Id, continuing)
 		}
 		return r
 	}

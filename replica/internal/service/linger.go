@@ -21,7 +21,7 @@ func (n *Service) answerNewTask(c *route.Call, s *api.Submit, order uint64) {
 		n.answerTask(c, queued)
 		return
 	}
-	c.FreeRoom()
+	c.ReleaseCredit()
 	forgetWork(c)
 	answerEnded := func(t *scheduler.TaskRecord) {
 		if t.Order != order { // another task with this ID has ended

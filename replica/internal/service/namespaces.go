@@ -121,9 +121,9 @@ func restoreBody(q *api.RestoreNamespace) []byte {
 	return body
 }
 
-// functionHolders returns the variables of a namespace that may hold functions, without the
+// variablesWithFunctions returns the variables of a namespace that may hold functions, without the
 // variable but. It never returns nil.
-func functionHolders(s *scheduler.State, ns, but string) values.ItemList {
+func variablesWithFunctions(s *scheduler.State, ns, but string) values.ItemList {
 	list := values.ItemList{}
 	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
 		if namespace.IsVariable(it.Key) && it.Key != "v/"+but && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {

@@ -35,7 +35,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
-		f.SlotHolders = slotHolders(s, limited, f.Now-s.Shift)
+		f.SlotOccupants = slotOccupants(s, limited, f.Now-s.Shift)
 		f.Shortages = shortages(s, limited, attached)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
@@ -72,14 +72,14 @@ func callers(s *scheduler.State, limited *scheduler.Token) (list []trouble.Calle
 	return list
 }
 
-// slotHolders returns Facts.SlotHolders at a log time. A token with patterns sees only the deployments of calls that it sees.
-func slotHolders(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]trouble.SlotHolder {
-	byWorker := map[string][]trouble.SlotHolder{}
+// slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the deployments of calls that it sees.
+func slotOccupants(s *scheduler.State, limited *scheduler.Token, now int64) map[string][]trouble.SlotOccupant {
+	byWorker := map[string][]trouble.SlotOccupant{}
 	for _, w := range s.Workers() {
 		for _, t := range w.SlotHolders(now) {
 			if limited == nil || limited.CoversTask(t).Code == scheduler.OK {
 				d := t.Deployment()
-				byWorker[w.ID] = append(byWorker[w.ID], trouble.SlotHolder{Deployment: d.Pattern, Slots: d.Slots})
+				byWorker[w.ID] = append(byWorker[w.ID], trouble.SlotOccupant{Deployment: d.Pattern, Slots: d.Slots})
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
 			return
 		}
 	}
-	c.FreeRoom() // reads have limits of their own, and must not keep calls out
+	c.ReleaseCredit() // reads have limits of their own, and must not keep calls out
 	done := func(outcome *api.Task, refusal *api.Error) {
 		switch {
 		case refusal == nil:

@@ -85,7 +85,7 @@ func (n *Service) askIndex(c *route.Call) {
 }
 
 func (n *Service) wait(c *route.Call, q *api.Wait) {
-	c.FreeRoom()
+	c.ReleaseCredit()
 	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false

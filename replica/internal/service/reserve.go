@@ -38,7 +38,7 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 		case r.Code == scheduler.OK:
 			n.life.Go(func() { n.awaitGrant(c, q.Id) })
 		case r.Code == scheduler.Duplicate:
-			c.Fail(api.Code_CONFLICT, "task %s is no reservation that can be renewed: use another ID", q.Id)
+			c.Fail(api.Code_CONFLICT, "task %s is not a reservation that can be renewed: use another ID", q.Id)
 		default:
 			n.refusedSubmit(c, r)
 		}
@@ -47,7 +47,7 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
 func (n *Service) awaitGrant(c *route.Call, id string) {
-	c.FreeRoom()
+	c.ReleaseCredit()
 	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}

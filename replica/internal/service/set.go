@@ -41,14 +41,14 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 		defer endTurn()
 	}
-	var list, holders values.ItemList
+	var list, withFunctions values.ItemList
 	now := content{items: namespace.Items{}}
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		now.busy = isBusy(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
-			holders = functionHolders(s, x.q.Namespace, x.q.Key)
+			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
 		}
 		list = append(list, declarations(s, x.q.Namespace)...)
 	})
@@ -75,7 +75,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 			return nil, err
 		}
 	}
-	for _, it := range holders {
+	for _, it := range withFunctions {
 		if now.items[it.Key], err = n.values.LoadHead(it); err != nil {
 			return nil, err
 		}

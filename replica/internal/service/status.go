@@ -79,12 +79,12 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
 		v.Retention = retention(s.RealRetention(now))
-		if v.Full != "" { // a farm that refuses work needs more room to take work again
+		if v.Full != "" { // a farm that refuses work needs more space to take work again
 			for _, x := range v.Nodes {
-				x.LeastRoom = store.RoomToResume(x.LeastRoom)
+				x.LeastRoom = store.SpaceToResume(x.LeastRoom)
 			}
 		}
-		v.FileRoom = min(s.FileRoom(), diskRoom(v.Nodes))
+		v.FileRoom = min(s.FileRoom(), usableDiskSpace(v.Nodes))
 		c := s.Counts()
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")
@@ -119,18 +119,18 @@ func setAside(s *scheduler.State, w *scheduler.Worker) (list []*api.SetAside) {
 	return list
 }
 
-// diskRoom returns the bytes that each node with a known disk can still store before it refuses new work.
-// Each node stores all data, so nodes with the same host share their room. Those of a local farm share their files too.
-func diskRoom(nodes []*api.NodeInfo) uint64 {
+// usableDiskSpace returns the bytes that each node with a known disk can still store before it refuses new work.
+// Each node stores all data, so nodes with the same host share their space. Those of a local farm share their files too.
+func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	host := func(x *api.NodeInfo) string {
-		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a room of its own
+		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a disk of its own
 		return cmp.Or(name, x.Id)
 	}
 	onHost := map[string]uint64{}
 	for _, x := range nodes {
 		onHost[host(x)]++
 	}
-	room := uint64(math.MaxUint64)
+	space := uint64(math.MaxUint64)
 	for _, x := range nodes {
 		if x.LeastRoom == 0 {
 			continue
@@ -139,9 +139,9 @@ func diskRoom(nodes []*api.NodeInfo) uint64 {
 		if !x.Copies.GetShared() {
 			free /= onHost[host(x)]
 		}
-		room = min(room, free)
+		space = min(space, free)
 	}
-	return room
+	return space
 }
 
 // maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, because clients of

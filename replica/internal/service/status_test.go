@@ -27,15 +27,15 @@ func TestStatusOfManyHandlers(t *testing.T) {
 }
 
 func TestNodesOfOneHostShareTheirDisk(t *testing.T) {
-	node := func(address string, room uint64) *api.NodeInfo {
-		return &api.NodeInfo{Raft: address, Room: room, LeastRoom: 100}
+	node := func(address string, space uint64) *api.NodeInfo {
+		return &api.NodeInfo{Raft: address, Room: space, LeastRoom: 100}
 	}
 	for want, nodes := range map[uint64][]*api.NodeInfo{
 		300: {node("a:1", 1000), node("a:2", 1000), {Raft: "a:3"}},
 		600: {node("a:1", 1000), node("b:1", 700), {Raft: "c:1"}},
 		0:   {node("a:1", 1000), node("b:1", 50)},
 	} {
-		if got := diskRoom(nodes); got != want {
+		if got := usableDiskSpace(nodes); got != want {
 			t.Errorf("%v: %d, want %d", nodes, got, want)
 		}
 	}

@@ -89,7 +89,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
 		if err == nil {
-			c.FreeRoom()
+			c.ReleaseCredit()
 		}
 		switch {
 		case r.Code == scheduler.OK && err == nil:
@@ -114,11 +114,11 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 			}
 			n.thenIfFinished(cmd.ID, w, then)
 		case !n.waiters.remove(w): // the client has left
-			c.FreeRoom()
+			c.ReleaseCredit()
 		case err != nil:
 			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
-			n.waitForKeyHolder(c, cmd, r.Detail)
+			n.waitForKeyOwner(c, cmd, r.Detail)
 		case r.Code == scheduler.Missing && cmd.Kind != scheduler.Run:
 			n.router.Forward(c) // the task's chunks have expired: start again
 		default:
@@ -134,16 +134,16 @@ func forgetWork(c *route.Call) {
 	}
 }
 
-// waitForKeyHolder answers a submission with the result of the task that holds its unique key.
-func (n *Service) waitForKeyHolder(c *route.Call, cmd *scheduler.Submit, holder string) {
+// waitForKeyOwner answers a submission with the result of the task that holds its unique key.
+func (n *Service) waitForKeyOwner(c *route.Call, cmd *scheduler.Submit, owner string) {
 	var other string
-	n.store.FSM.View(func(s *scheduler.State) { other = apiconv.OtherKeyHolder(s.Task(holder), cmd) })
+	n.store.FSM.View(func(s *scheduler.State) { other = apiconv.OtherKeyHolder(s.Task(owner), cmd) })
 	if other != "" {
 		c.Fail(api.Code_CONFLICT, "%s", other)
 		return
 	}
 	forgetWork(c)
-	n.wait(c, &api.Wait{Id: holder})
+	n.wait(c, &api.Wait{Id: owner})
 }
 
 // otherWork returns an error message if the task with the command's ID does different work.

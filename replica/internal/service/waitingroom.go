@@ -22,13 +22,13 @@ import (
 // leader uses it. Submissions with the same place continue in the order of their
 // arrival.
 //
-// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the room recalls it: the room ends the
+// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the waiting room recalls it: it ends the
 // round of its wait, after which a client repeats a submission, and lets no later submission pass meanwhile.
 type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
 	recheck chan struct{} // holds a token when run must check the submissions again
 
-	// releasing is held while submissions are on their way from the room to the log.
+	// releasing is held while submissions are on their way from the waiting room to the log.
 	releasing sync.Mutex
 
 	mu            sync.Mutex
@@ -93,7 +93,7 @@ func (r *waitingRoom) mustWait(c *route.Call) bool {
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
 func (r *waitingRoom) add(c *route.Call, why string) {
-	c.FreeRoom()
+	c.ReleaseCredit()
 	s := c.GetSubmit()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -196,7 +196,7 @@ type cancellation struct {
 	withdrew bool
 }
 
-// withdraw refuses a submission if the cancellation applies to it. The caller must hold the room's mu.
+// withdraw refuses a submission if the cancellation applies to it. The caller must hold the waiting room's mu.
 func (x *cancellation) withdraw(c *route.Call) bool {
 	foreign := x.limited != nil && x.limited.ID != c.By
 	if c.GetSubmit().GetId() != x.id || foreign || c.RoomWait.Recalled {
@@ -208,7 +208,7 @@ func (x *cancellation) withdraw(c *route.Call) bool {
 	return true
 }
 
-// beginCancel withdraws the submissions of a task that wait, and those that enter the room before
+// beginCancel withdraws the submissions of a task that wait, and those that enter the waiting room before
 // endCancel.
 func (r *waitingRoom) beginCancel(x *cancellation) {
 	r.releasing.Lock()
@@ -279,8 +279,8 @@ func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 	refuse(c, r)
 }
 
-// cancelTask cancels a task and its earlier submissions. Each of them is either in the room, or in the
-// log before the cancellation. There it creates the task, or it is refused and returns to the room
+// cancelTask cancels a task and its earlier submissions. Each of them is either in the waiting room, or in the
+// log before the cancellation. There it creates the task, or it is refused and returns to the waiting room
 // before the cancellation ends, because results arrive in the order of the log.
 func (n *Service) cancelTask(c *route.Call, id string) {
 	x := &cancellation{id: id, limited: c.Limited}

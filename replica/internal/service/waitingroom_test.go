@@ -11,7 +11,7 @@ import (
 	"farm/scheduler"
 )
 
-// The room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
+// The waiting room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
 func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	const count = 100
 	sources := []string{strings.Repeat("x", 1<<20), "small"}
@@ -42,7 +42,7 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 		return recalled
 	}
 	for range count {
-		for _, c := range append(take(), take()...) { // the client is slower than the room
+		for _, c := range append(take(), take()...) { // the client is slower than the waiting room
 			submit(c.Seq)
 		}
 	}

@@ -38,7 +38,7 @@ func TestLargeReportsWaitOutsideTheLog(t *testing.T) {
 		if got, want := len(log.waiting), turnWindow/size+1; got != want {
 			t.Errorf("the log has %d reports without an answer, want %d", got, want)
 		}
-		for range reports { // each answer makes room
+		for range reports { // each answer makes space
 			(<-log.waiting)(nil, logtypes.ErrOverloaded)
 		}
 	})

@@ -63,7 +63,7 @@ func (n *Values) commitFiles(ctx context.Context, owner string, parts []chunk.Ch
 	for i, p := range parts {
 		uploads[i] = &scheduler.Upload{Owner: owner, Hash: p.Hash, FileBytes: uint64(len(p.Bytes))}
 	}
-	if err := n.store.Check(ctx, func() error { return n.roomFor(uploads) }); err != nil {
+	if err := n.store.Check(ctx, func() error { return n.checkDiskSpace(uploads) }); err != nil {
 		return err
 	}
 	return n.copies.Upload(ctx, parts, func(ticket uint64) error {
@@ -76,8 +76,8 @@ func (n *Values) commitFiles(ctx context.Context, owner string, parts []chunk.Ch
 	})
 }
 
-// roomFor returns the refusal that uploads would get because of full disks, so that their files do not take the last space.
-func (n *Values) roomFor(uploads []*scheduler.Upload) (err error) {
+// checkDiskSpace returns the refusal that uploads would get because of full disks, so that their files do not take the last space.
+func (n *Values) checkDiskSpace(uploads []*scheduler.Upload) (err error) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, u := range uploads {
 			if err = uploadError(s.RoomForUpload(u)); err != nil {

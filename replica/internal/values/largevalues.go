@@ -40,7 +40,7 @@ const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
-	// bulkParts lowers that limit to a part of the memory of a small node, which also needs room for copies of the values.
+	// bulkParts lowers that limit to a part of the memory of a small node, which also holds copies of the values.
 	bulkParts = 8
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
@@ -126,7 +126,7 @@ func (n *Values) LoadUpload(it scheduler.Item) ([]byte, transfer.Known, error) {
 
 // assemble returns a large value, and calls found for each of its distinct chunks.
 func (n *Values) assemble(m *chunk.Manifest, found func(h chunk.Hash, size int)) ([]byte, error) {
-	b, err := transfer.AssembleIfRoom(*m, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	b, err := transfer.AssembleIfFits(*m, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return n.ReadChunks(n.ctx, hashes, func(h chunk.Hash, b []byte) {
 			found(h, len(b))
 			have(h, b)

@@ -78,7 +78,7 @@ func up[T Item[T]](h Heap[T], i int) {
 		swap(h, i, (i-1)/2)
 		i = (i - 1) / 2
 	}
-	notePosition(h, i)
+	storePosition(h, i)
 }
 
 func down[T Item[T]](h Heap[T], i int) {
@@ -96,13 +96,13 @@ func down[T Item[T]](h Heap[T], i int) {
 		swap(h, i, c)
 		i = c
 	}
-	notePosition(h, i)
+	storePosition(h, i)
 }
 
 func swap[T Item[T]](h Heap[T], i, j int) {
 	h[i], h[j] = h[j], h[i]
-	notePosition(h, i)
-	notePosition(h, j)
+	storePosition(h, i)
+	storePosition(h, j)
 }
 
-func notePosition[T Item[T]](h Heap[T], i int) { *h[i].Position() = Position(i + 1) }
+func storePosition[T Item[T]](h Heap[T], i int) { *h[i].Position() = Position(i + 1) }

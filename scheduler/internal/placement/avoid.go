@@ -36,23 +36,23 @@ func (w *Worker) excludedBy(rules []Avoid) bool {
 
 // avoidance is the part of a needsSet for tasks that avoid workers.
 type avoidance struct {
-	rules   []Avoid
-	request *request // of one of the tasks; only its amounts count
-	heeded  []Avoid  // the rules that apply at present
+	rules       []Avoid
+	requirement *requirement // of one of the tasks; only its amounts count
+	heeded      []Avoid      // the rules that apply at present
 	// witnesses has a worker for each rule that remains after it, or nil if the rule is ignored. They show quickly
 	// that a change of a worker leaves heeded as it is, and influence no decision.
 	witnesses []*Worker
 }
 
 // newAvoidance returns nil if there are no rules. r can be nil.
-func newAvoidance(rules []Avoid, r *request) *avoidance {
+func newAvoidance(rules []Avoid, r *requirement) *avoidance {
 	if len(rules) == 0 {
 		return nil
 	}
 	if r == nil {
 		r = nothing
 	}
-	return &avoidance{rules: rules, request: r}
+	return &avoidance{rules: rules, requirement: r}
 }
 
 // key returns the end of needsSet.key. a can be nil.
@@ -60,9 +60,9 @@ func (a *avoidance) key() string {
 	if a == nil {
 		return ""
 	}
-	b := []byte("\x00\x00" + a.request.key.counted + "\x00") // no need is empty
-	b = binary.AppendUvarint(b, uint64(a.request.CPUs))
-	b = binary.AppendVarint(b, a.request.Memory)
+	b := []byte("\x00\x00" + a.requirement.key.counted + "\x00") // no need is empty
+	b = binary.AppendUvarint(b, uint64(a.requirement.CPUs))
+	b = binary.AppendVarint(b, a.requirement.Memory)
 	for _, rule := range a.rules {
 		b = binary.AppendUvarint(b, uint64(rule.Mark))
 		b = append(b, rule.Worker...)
@@ -92,7 +92,7 @@ func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
 // remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded apply before it.
 func (a *avoidance) remainsAfter(i int, heeded []Avoid, needs []string, w *Worker) bool {
 	rule := a.rules[i]
-	return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, a.request.Amounts) && (w.takes() || !rule.Impatient)
+	return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, a.requirement.Amounts) && (w.takes() || !rule.Impatient)
 }
 
 // heed decides which rules apply.
@@ -134,7 +134,7 @@ func (p *Placement) WouldAvoid(t *Task, rules []Avoid, w *Worker) bool {
 	if !w.excludedBy(rules) {
 		return false
 	}
-	a := newAvoidance(rules, t.request())
+	a := newAvoidance(rules, t.requirement())
 	a.heed(t.bucket.subqueue.needs.needs, p.workers)
 	return w.excludedBy(a.heeded)
 }
@@ -142,7 +142,7 @@ func (p *Placement) WouldAvoid(t *Task, rules []Avoid, w *Worker) bool {
 // HasWorker reports whether accept returns true for a worker that could run a task, now or later. It ignores
 // the rules of the task, which must have joined.
 func (p *Placement) HasWorker(t *Task, accept func(*Worker) bool) bool {
-	needs, r := t.bucket.subqueue.needs.needs, t.request()
+	needs, r := t.bucket.subqueue.needs.needs, t.requirement()
 	return slices.ContainsFunc(p.workers, func(w *Worker) bool { return w.suits(needs, r.Amounts) && w.outlives(r, p.now) && accept(w) })
 }
 
@@ -183,8 +183,8 @@ func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
 // bucketAvoiding returns the bucket that differs from b only in its rules.
 func (p *Placement) bucketAvoiding(b *bucket, rules []Avoid) *bucket {
 	sub := b.subqueue
-	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.request), sub.needs.pool)
-	return p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job, sub.share}, b.key)
+	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.requirement), sub.needs.pool)
+	return p.openBucket(subqueueKey{sub.queue, set, sub.requirement, sub.job, sub.share}, b.key)
 }
 
 // SetMarks replaces the marks of a worker. It reports whether UpdateServed must follow, which applies them.
@@ -193,18 +193,18 @@ func (p *Placement) SetMarks(w *Worker, marks []Mark) (matters bool) {
 		return false
 	}
 	w.marks = marks
-	p.noteAvoidance(w)
+	p.markAvoidanceChanged(w)
 	return len(p.avoiding) > 0
 }
 
-// noteAvoidance must follow each change of a worker that can change the result of remainsAfter.
-func (p *Placement) noteAvoidance(w *Worker) {
+// markAvoidanceChanged must follow each change of a worker that can change the result of remainsAfter.
+func (p *Placement) markAvoidanceChanged(w *Worker) {
 	if len(p.avoiding) > 0 {
 		p.changedWorkers = append(p.changedWorkers, w)
 	}
 }
 
-// updateAvoidance follows the calls of noteAvoidance. It reports whether a subqueue has gained or lost its server.
+// updateAvoidance follows the calls of markAvoidanceChanged. It reports whether a subqueue has gained or lost its server.
 func (p *Placement) updateAvoidance() (changed bool) {
 	workers := p.changedWorkers
 	if len(workers) == 0 {
@@ -232,8 +232,8 @@ func (p *Placement) regroup(set *needsSet) (changed bool) {
 	}
 	p.moveSet(set, g)
 	for _, sub := range set.subqueues {
-		sub.noRoom = false
-		if sub.request != nil {
+		sub.noCapacity = false
+		if sub.requirement != nil {
 			changed = p.findServer(sub) || changed
 		}
 	}
@@ -248,22 +248,22 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 		return chosen
 	}
 	best, o := chosen, t.Pool()
-	consider := func(w *Worker, hasRoom bool) {
-		if !hasRoom || isUnwanted(w) {
+	consider := func(w *Worker, hasCapacity bool) {
+		if !hasCapacity || isUnwanted(w) {
 			return
 		}
 		if best == chosen || w.isFreerThan(best, o) {
 			best = w
 		}
 	}
-	if r := t.request(); r != nothing {
+	if r := t.requirement(); r != nothing {
 		for _, w := range t.group().workers {
 			consider(w, w.canStart(r, p.now))
 		}
 		return best
 	}
 	for _, m := range t.group().open {
-		consider(m.Worker, m.hasRoomIn(o))
+		consider(m.Worker, m.hasCapacityIn(o))
 	}
 	return best
 }

@@ -35,17 +35,17 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 	}
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
 		sub := from.subqueue
-		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.request), sub.needs.pool)
-		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job, sub.share}, from.key)
+		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.requirement), sub.needs.pool)
+		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.requirement, sub.job, sub.share}, from.key)
 	}
 	p.move(t, c.to)
 }
 
-// SetRequest replaces the request of a task that has joined and is not booked. The amounts must stay the same
+// SetRequirement replaces the requirement of a task that has joined and is not booked. The amounts must stay the same
 // if it avoids workers.
-func (p *Placement) SetRequest(t *Task, r Request) {
+func (p *Placement) SetRequirement(t *Task, r Requirement) {
 	sub := t.bucket.subqueue
-	p.move(t, p.openBucket(subqueueKey{sub.queue, sub.needs, p.openRequest(&r), sub.job, sub.share}, t.bucket.key))
+	p.move(t, p.openBucket(subqueueKey{sub.queue, sub.needs, p.openRequirement(&r), sub.job, sub.share}, t.bucket.key))
 }
 
 // move moves a task to a bucket with the same queue and key.

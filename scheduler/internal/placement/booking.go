@@ -33,7 +33,7 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 		b.Worker.count(b.Task, 1)
 	}
 	if !b.Shared || p.exact { // Busy may have changed
-		b.Worker.updateMembers()
+		b.Worker.updateSeats()
 	}
 }
 
@@ -57,8 +57,8 @@ func (p *Placement) Release(b Booking, served uint64) {
 	if !b.Shared {
 		b.Worker.count(b.Task, -1)
 	}
-	b.Worker.updateMembers()
-	p.noteGain(b.Worker)
+	b.Worker.updateSeats()
+	p.recordGain(b.Worker)
 	if !b.Shared || p.exact { // the worker may have stopped being Exclusive
 		p.updateGroups(b.Worker)
 	}
@@ -72,10 +72,10 @@ func (w *Worker) count(t *Task, by int) {
 		w.setUse(o.Name, use)
 		return
 	}
-	r := t.request()
+	r := t.requirement()
 	w.load += by
 	if r != nothing {
-		w.requests += by
+		w.requirements += by
 	}
 	if by > 0 {
 		w.sum.Add(r.Amounts)

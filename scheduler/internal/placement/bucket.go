@@ -6,27 +6,27 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// subqueue is the part of a queue whose tasks have the same needs, request, limit of a job and share.
+// subqueue is the part of a queue whose tasks have the same needs, requirement, limit of a job and share.
 type subqueue struct {
 	queue       *Queue
 	needs       *needsSet
-	request     *request // nil: none
-	job         *job     // nil: no limit of a job applies
-	share       *share   // nil: its tasks take no turns with other owners
-	bucketCount int      // number of its buckets
-	skipped     bool     // see Skip
+	requirement *requirement // nil: none
+	job         *job         // nil: no limit of a job applies
+	share       *share       // nil: its tasks take no turns with other owners
+	bucketCount int          // number of its buckets
+	skipped     bool         // see Skip
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
-	heapIndex   heap.Position // position in workerGroup.ready, or with a request in Placement.asking
+	heapIndex   heap.Position // position in workerGroup.ready, or with a requirement in Placement.asking
 	turnIndex   heap.Position // position in workerGroup.turns
 
-	// Only with a request:
-	server      *Worker       // a worker that serves it, and that ends last; nil if there is none
-	servedUntil int64         // last time at which the server outlives its duration
-	endIndex    heap.Position // position in Placement.expiries
-	reserves    bool          // it has a reservation in this round
-	noRoom      bool          // no worker had room when gains.count was noRoomAt
-	noRoomAt    int
+	// Only with a requirement:
+	server       *Worker       // a worker that serves it, and that ends last; nil if there is none
+	servedUntil  int64         // last time at which the server outlives its duration
+	endIndex     heap.Position // position in Placement.expiries
+	reserves     bool          // it has a reservation in this round
+	noCapacity   bool          // no worker had capacity when gains.count was noCapacityAt
+	noCapacityAt int
 }
 
 // bucket is a group of candidates with the same subqueue and key.
@@ -40,15 +40,15 @@ type bucket struct {
 }
 
 type subqueueKey struct {
-	queue   *Queue
-	needs   *needsSet
-	request *request
-	job     *job
-	share   *share
+	queue       *Queue
+	needs       *needsSet
+	requirement *requirement
+	job         *job
+	share       *share
 }
 
 func (sub *subqueue) key() subqueueKey {
-	return subqueueKey{sub.queue, sub.needs, sub.request, sub.job, sub.share}
+	return subqueueKey{sub.queue, sub.needs, sub.requirement, sub.job, sub.share}
 }
 
 type bucketKey struct {
@@ -78,7 +78,7 @@ func (p *Placement) updateBucket(b *bucket) {
 }
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
-	if sub.request != nil {
+	if sub.requirement != nil {
 		heap.Update(&p.asking, sub, len(sub.ready) > 0 && !sub.isHeld())
 		return
 	}
@@ -97,9 +97,9 @@ func (p *Placement) updateGroup(g *workerGroup) {
 
 // openBucket returns a bucket, and creates it if necessary.
 func (p *Placement) openBucket(at subqueueKey, k *key) *bucket {
-	sub, r := p.subqueues[at], at.request
+	sub, r := p.subqueues[at], at.requirement
 	if sub == nil {
-		sub = &subqueue{queue: at.queue, needs: at.needs, request: r, job: at.job, share: at.share}
+		sub = &subqueue{queue: at.queue, needs: at.needs, requirement: r, job: at.job, share: at.share}
 		p.subqueues[at] = sub
 		at.needs.subqueues = append(at.needs.subqueues, sub)
 		at.queue.subqueues = append(at.queue.subqueues, sub)
@@ -136,7 +136,7 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 	delete(p.buckets, bucketKey{sub, b.key})
 	if k := b.key; k != nil {
 		*k.listFor(sub) = without(*k.listFor(sub), b)
-		p.countKeyed(sub.request, -1)
+		p.countKeyed(sub.requirement, -1)
 		p.removeIdleKey(k)
 	}
 	sub.bucketCount--
@@ -148,11 +148,11 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		if sub.share != nil {
 			p.leaveShare(sub)
 		}
-		if r := sub.request; r != nil {
+		if r := sub.requirement; r != nil {
 			heap.Remove(&p.expiries, byEnd{sub})
 			r.subqueues--
 			if r.subqueues == 0 {
-				delete(p.requests, r.key)
+				delete(p.requirements, r.key)
 			}
 		}
 		sub.needs.subqueues = without(sub.needs.subqueues, sub)

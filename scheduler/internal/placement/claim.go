@@ -28,7 +28,7 @@ func (t *Task) HasClaim() bool { return t.bucket != nil && t.bucket.subqueue.que
 // Claim gives a claim to a task that is BelowLimits and not booked. The task stays a candidate if it was.
 func (p *Placement) Claim(t *Task) {
 	at := t.bucket.subqueue.key()
-	// This bucket keeps the job alive. It lacks the needs and the request of the task, which can change meanwhile.
+	// This bucket keeps the job alive. It lacks the needs and the requirement of the task, which can change meanwhile.
 	limits := p.openBucket(subqueueKey{queue: at.queue, needs: p.defaultBucket.subqueue.needs, job: at.job}, t.bucket.key)
 	limits.tasks++
 	p.claims[t] = limits

@@ -22,7 +22,7 @@ const (
 	KeyLimit                       // its key is at a limit
 	QueueLimit                     // its queue is at a limit
 	JobAtLimit                     // its job is at its limit
-	NoWorker                       // no worker with its needs has room
+	NoWorker                       // no worker with its needs has capacity
 )
 
 // Obstacle returns the reason why the task waits. It may be outdated unless the task is a candidate.
@@ -75,16 +75,16 @@ func (d Describer) WaitsFor(t *Task) string {
 // Shortage returns the reason why no worker takes a task that has joined, apart from limits.
 func (d Describer) Shortage(t *Task) waiting.Reason {
 	p, sub := d.p, t.bucket.subqueue
-	at := subqueueKey{needs: sub.needs, request: sub.request}
+	at := subqueueKey{needs: sub.needs, requirement: sub.requirement}
 	r, known := d.reasons[at]
 	switch {
 	case known:
 		return r
-	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
+	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.requirement, p.now) }):
 		r = waiting.Reason{Code: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
 	case !sub.pool().IsOrdinary() && sub.needs.served:
 		r = waiting.Reason{Code: waiting.Busy, Text: fmt.Sprintf("a slot of its deployment, all are busy (--slots %d)", sub.pool().Slots)}
-	case sub.request == nil || len(sub.needs.group.workers) == 0:
+	case sub.requirement == nil || len(sub.needs.group.workers) == 0:
 		r.Text = sub.needs.missing(p.workers)
 		r.Code, r.Remedy = sub.needs.cause(p.workers)
 		if sub.needs.served && slices.ContainsFunc(p.asking, func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
@@ -98,9 +98,9 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 	return r
 }
 
-// keptFrom reports whether the worker has a free slot and is large enough for a request, which can be nil, but has
+// keptFrom reports whether the worker has a free slot and is large enough for a requirement, which can be nil, but has
 // a task that runs alone.
-func (w *Worker) keptFrom(r *request, now int64) bool {
+func (w *Worker) keptFrom(r *requirement, now int64) bool {
 	if !w.Exclusive || w.capacity.Drain || w.freeSlots() <= 0 {
 		return false
 	}
@@ -226,9 +226,9 @@ func describeNeeds(needs []string) string {
 	return strings.Join(out, ", ")
 }
 
-// missingFor describes which worker the tasks of a subqueue with a request wait for. Its group has workers.
+// missingFor describes which worker the tasks of a subqueue with a requirement wait for. Its group has workers.
 func (d Describer) missingFor(sub *subqueue) waiting.Reason {
-	g, r := sub.needs.group, sub.request
+	g, r := sub.needs.group, sub.requirement
 	worker, them := "a worker with ", "no worker"
 	if needs := describeNeeds(withoutBars(sub.needs.needs)); needs != "" {
 		worker, them = worker+needs+" and ", "none of these"
@@ -261,7 +261,7 @@ func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	return waiting.Reason{Code: waiting.NoWorker, Text: what + ", " + them + " has all of that: the largest offer is " + largest.offer.String(), Remedy: askForLess}
 }
 
-// askForLess is the remedy for a request that no worker covers.
+// askForLess is the remedy for a requirement that no worker covers.
 const askForLess = "start a larger worker, or cancel the work and ask for less"
 
 // lack is a resource of which the workers of a group may have too little.
@@ -271,7 +271,7 @@ type lack struct {
 	name  string // of a counted resource
 }
 
-// lacks returns the resources that a request asks for, the usually scarce ones first.
+// lacks returns the resources that a requirement asks for, the usually scarce ones first.
 func lacks(g *workerGroup, asked resources.Amounts) (list []lack) {
 	for _, name := range asked.Names() {
 		list = append(list, lack{g, countedAxis, name})

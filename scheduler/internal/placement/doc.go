@@ -1,7 +1,7 @@
 // Package placement finds the next task that can start, and its worker. It knows the capacity, the
-// labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and requests of tasks.
+// labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and requirements of tasks.
 //
-// It never reads a clock, depends on map order, encodes a record, refuses a request or knows a
+// It never reads a clock, depends on map order, encodes a record, refuses a command or knows a
 // feature level or a namespace. Package scheduler does the last four, and calls it in this order:
 //
 //	Join      a task has become live
@@ -11,8 +11,8 @@
 //	Leave     the task has ended
 //
 // worker.go decides whether a task fits on a worker, and booking.go counts what attempts use. group.go
-// keeps the workers in groups by the needs that they satisfy, and member.go finds the best one of a group. avoid.go keeps
-// tasks from the workers on which they fail, and spare.go finds room that no candidate wants. pool.go gives some tasks
+// keeps the workers in groups by the needs that they satisfy, and seat.go finds the best one of a group. avoid.go keeps
+// tasks from the workers on which they fail, and spare.go finds capacity that no candidate wants. pool.go gives some tasks
 // slots of their own.
 //
 // # The tree of heaps
@@ -21,7 +21,7 @@
 // Candidates with the same needs, queue, key and limit of a job (job.go) therefore share a bucket, and all of them can start
 // or none. The buckets are in a tree of heaps:
 //
-//	Placement.readyGroups    worker groups that have room for the needs of waiting tasks
+//	Placement.readyGroups    worker groups that have capacity for the needs of waiting tasks
 //	  workerGroup.ready      subqueues whose queue and job are below their limits
 //	    subqueue.ready       buckets whose key is below its limits
 //	      bucket.candidates  candidates
@@ -31,13 +31,13 @@
 // describes how the keys of a queue take turns, owner.go how the jobs of different owners do, and
 // side.go how calls take turns with timers and messages.
 //
-// # Requests
+// # Requirements
 //
-// Tasks that ask for resources or state a duration have a subqueue for each request. A worker can have room for
-// one request and not for another, so these subqueues are not in the heap of their group, but in
-// Placement.asking. Next searches that heap for the best one that has a worker (request.go), with an index over
+// Tasks that ask for resources or state a duration have a subqueue for each requirement. A worker can have capacity for
+// one requirement and not for another, so these subqueues are not in the heap of their group, but in
+// Placement.asking. Next searches that heap for the best one that has a worker (requirement.go), with an index over
 // the workers of each group (index.go). The time for this grows at worst with the number of different
-// requests, but not with the number of tasks. reserve.go keeps large requests from starving.
+// requirements, but not with the number of tasks. reserve.go keeps large requirements from starving.
 //
 // The tree is not stored. Only queues, keys and shares have a durable part, which goes to a Store.
 //

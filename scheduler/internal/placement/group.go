@@ -13,7 +13,7 @@ type needsSet struct {
 	avoids    *avoidance // nil unless its tasks avoid workers
 	pool      Pool
 	key       string      // see needsKey
-	subqueues []*subqueue // one for each queue, request and job with such tasks; none in a spare set
+	subqueues []*subqueue // one for each queue, requirement and job with such tasks; none in a spare set
 	group     *workerGroup
 	served    bool // a worker of the group takes work, see UpdateServed
 }
@@ -24,16 +24,16 @@ const maxSpareSets = 16
 
 // workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers and pool.
 type workerGroup struct {
-	pool      Pool               // of all its sets
-	workers   []*Worker          // by ID
-	open      heap.Heap[*member] // see member.go
-	takers    int                // workers that accept tasks, now or when they have a free slot
-	reserved  [classes]int       // reserved workers
-	index     *index             // can be nil
+	pool      Pool             // of all its sets
+	workers   []*Worker        // by ID
+	open      heap.Heap[*seat] // see seat.go
+	takers    int              // workers that accept tasks, now or when they have a free slot
+	reserved  [classes]int     // reserved workers
+	index     *index           // can be nil
 	sets      []*needsSet
 	ready     heap.Heap[*subqueue]
 	turns     heap.Heap[byTurn[*subqueue]]
-	full      bool          // no worker had room at the last attempt to assign a task, and none has gained room since
+	full      bool          // no worker had capacity at the last attempt to assign a task, and none has gained capacity since
 	heapIndex heap.Position // position in Placement.readyGroups
 	turnIndex heap.Position // position in Placement.turns
 }
@@ -131,7 +131,7 @@ func (p *Placement) moveSet(set *needsSet, to *workerGroup) {
 func (p *Placement) leaveGroup(set *needsSet) {
 	g := set.group
 	for _, sub := range set.subqueues {
-		if sub.request == nil {
+		if sub.requirement == nil {
 			heap.Remove(&g.ready, sub)
 			heap.Remove(&g.turns, byTurn[*subqueue]{sub})
 		}
@@ -143,7 +143,7 @@ func (p *Placement) leaveGroup(set *needsSet) {
 	}
 	p.groups = without(p.groups, g)
 	for _, w := range g.workers {
-		w.members = without(w.members, w.memberOf(g))
+		w.seats = without(w.seats, w.seatIn(g))
 	}
 }
 
@@ -168,8 +168,8 @@ func (p *Placement) joinGroups(w *Worker) {
 // leaveGroups takes a worker out of its groups, and merges each of them with a group that differed from it
 // only in this worker.
 func (p *Placement) leaveGroups(w *Worker) {
-	for len(w.members) > 0 {
-		g := w.members[0].group
+	for len(w.seats) > 0 {
+		g := w.seats[0].group
 		g.remove(w)
 		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && o.is(g.workers, g.pool) })
 		if i < 0 {
@@ -191,10 +191,10 @@ func (p *Placement) reopenGroups() {
 	}
 }
 
-// updateGroups returns the groups of a worker to their heap if the worker has room now.
+// updateGroups returns the groups of a worker to their heap if the worker has capacity now.
 func (p *Placement) updateGroups(w *Worker) {
-	for _, m := range w.members {
-		if g := m.group; g.full && w.hasRoomIn(g.pool) {
+	for _, m := range w.seats {
+		if g := m.group; g.full && w.hasCapacityIn(g.pool) {
 			g.full = false
 			p.updateGroup(g)
 		}
@@ -202,7 +202,7 @@ func (p *Placement) updateGroups(w *Worker) {
 }
 
 // UpdateServed updates the result of Task.Served after workers have changed. It reports whether
-// that has changed for a set of needs or a request.
+// that has changed for a set of needs or a requirement.
 func (p *Placement) UpdateServed() (changed bool) {
 	changed = p.updateAvoidance()
 	changed = p.updateServers() || changed

@@ -7,12 +7,12 @@ import (
 	"farm/internal/resources"
 )
 
-// extent is what a request needs or a worker has, in a form that is quick to compare. It does not tell
+// extent is what a requirement needs or a worker has, in a form that is quick to compare. It does not tell
 // counted resources apart, so a worker with a sufficient extent can still lack something.
 type extent [axes]int64
 
 const (
-	cpuAxis         = iota // as in resources.Room
+	cpuAxis         = iota // as in resources.Capacity
 	memoryAxis             // bytes
 	spareMemoryAxis        // bytes that remain after an attempt that does not ask for memory
 	countedAxis            // units of all counted resources
@@ -20,7 +20,7 @@ const (
 	axes
 )
 
-// noExtent covers no request.
+// noExtent covers no requirement.
 var noExtent = extent{math.MinInt64, math.MinInt64, math.MinInt64, math.MinInt64, math.MinInt64}
 
 func (e *extent) covers(needs *extent) bool {
@@ -39,7 +39,7 @@ func (e *extent) widen(other *extent) {
 }
 
 // index is a binary tree over the workers of a group. Each node has the greatest extents of the workers below
-// it, so a search skips the parts without a suitable one. A group only has an index while requests use it.
+// it, so a search skips the parts without a suitable one. A group only has an index while requirements use it.
 type index struct {
 	workers []*Worker
 	nodes   []node // the children of i are 2i and 2i+1, and the second half has the workers
@@ -84,7 +84,7 @@ func (g *workerGroup) openIndex() *index {
 		}
 		x := &index{workers: g.workers, nodes: slices.Repeat([]node{noNode}, 2*leaves)}
 		for i, w := range g.workers {
-			x.nodes[leaves+i], w.memberOf(g).position = w.node(), int32(i)
+			x.nodes[leaves+i], w.seatIn(g).position = w.node(), int32(i)
 		}
 		for i := leaves - 1; i > 0; i-- {
 			x.nodes[i] = x.merged(i)
@@ -114,7 +114,7 @@ func (x *index) merged(i int) node {
 const minUnused = 64
 
 // updateIndex follows a change of the worker. It drops an index whose updates have cost more than a new one.
-func (m *member) updateIndex() {
+func (m *seat) updateIndex() {
 	x := m.group.index
 	x.unused++
 	if x.unused > max(minUnused, len(x.workers)) {
@@ -130,8 +130,8 @@ func (m *member) updateIndex() {
 	}
 }
 
-// firstFree returns the first worker below node i on which a task with the request can start, or nil.
-func (x *index) firstFree(i int, needs *extent, r *request, now int64) *Worker {
+// firstFree returns the first worker below node i on which a task with the requirement can start, or nil.
+func (x *index) firstFree(i int, needs *extent, r *requirement, now int64) *Worker {
 	switch {
 	case !x.nodes[i].free.covers(needs):
 	case i < x.leaves():

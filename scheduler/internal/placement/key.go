@@ -13,7 +13,7 @@ type key struct {
 	name      string
 	limiter   limiter
 	tasks     int           // live tasks
-	buckets   []*bucket     // those without a request
+	buckets   []*bucket     // those without a requirement
 	asking    []*bucket     // the others
 	heapIndex heap.Position // position in Placement.idle
 	// served is the order that Release gave when the last attempt of the key ended. 0 means that
@@ -51,7 +51,7 @@ func (p *Placement) openKey(q *Queue, name string) *key {
 
 // listFor returns the list of the key for its bucket in a subqueue.
 func (k *key) listFor(sub *subqueue) *[]*bucket {
-	if sub.request != nil {
+	if sub.requirement != nil {
 		return &k.asking
 	}
 	return &k.buckets

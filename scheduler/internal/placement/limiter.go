@@ -151,7 +151,7 @@ func (p *Placement) updateLimiter(l *limiter) {
 	}
 	if l.key == nil {
 		for _, sub := range l.queue.subqueues {
-			if sub.request == nil {
+			if sub.requirement == nil {
 				p.updateSubqueue(sub)
 			}
 		}

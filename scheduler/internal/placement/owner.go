@@ -170,7 +170,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool, isOpen func(*sub
 	switch {
 	case first == nil:
 		return nil
-	case !fair, first.best().Task.bucket.key == nil, first.request != nil && p.firstWithRoom(first) == nil:
+	case !fair, first.best().Task.bucket.key == nil, first.requirement != nil && p.firstWithCapacity(first) == nil:
 		return first.best().Task
 	}
 	var turn *bucket
@@ -179,7 +179,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool, isOpen func(*sub
 			continue
 		}
 		b := sub.next()
-		if sub.request != nil {
+		if sub.requirement != nil {
 			b = sub.nextAsking()
 		}
 		if turn == nil || b.before(turn, true) {
@@ -194,7 +194,7 @@ func (p *Placement) isOpen(sub *subqueue) bool {
 	switch {
 	case !sub.heapIndex.InHeap():
 		return false
-	case sub.request != nil:
+	case sub.requirement != nil:
 		return p.canAct(sub)
 	}
 	return sub.needs.group.freest() != nil

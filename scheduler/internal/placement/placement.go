@@ -17,14 +17,14 @@ type Placement struct {
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
 	skipped     []*subqueue                     // see Skip
 
-	requests      map[RequestKey]*request
-	keyedRequests int                  // see Requests
-	asking        heap.Heap[*subqueue] // subqueues with a request and a ready bucket that no job holds, also while their queue is blocked
-	expiries      heap.Heap[byEnd]     // subqueues with a duration whose server has an end
-	changedOffers []*Worker            // see noteOffer
-	gains         gains
-	reservations  []reservation // of this round, see reserve.go
-	reserved      [classes]int  // their number
+	requirements      map[RequirementKey]*requirement
+	keyedRequirements int                  // see Requirements
+	asking            heap.Heap[*subqueue] // subqueues with a requirement and a ready bucket that no job holds, also while their queue is blocked
+	expiries          heap.Heap[byEnd]     // subqueues with a duration whose server has an end
+	changedOffers     []*Worker            // see markOfferChanged
+	gains             gains
+	reservations      []reservation // of this round, see reserve.go
+	reserved          [classes]int  // their number
 
 	queues []*Queue // by name
 	keys   int      // number of keys in all queues
@@ -45,7 +45,7 @@ type Placement struct {
 	needsList      []*needsSet          // the same in the order of creation
 	spareSets      []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
 	avoiding       []*needsSet          // those of needsList whose tasks avoid workers
-	changedWorkers []*Worker            // see noteAvoidance
+	changedWorkers []*Worker            // see markAvoidanceChanged
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key
@@ -55,7 +55,7 @@ type Placement struct {
 // New returns a Placement with no workers and only the default queue.
 func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
-		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
+		requirements: map[RequirementKey]*requirement{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
 	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil, Pool{})}, nil)
 	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
 	p.claimants.limiter.queue = p.claimants
@@ -67,7 +67,7 @@ func (p *Placement) SetTime(now int64) { p.now = now }
 
 // SetExact makes all further decisions independent of the groups that Take has found to be full. A
 // Placement that was just loaded does not know these, so only then it always decides like one that has
-// kept running. Tasks can only have requests after it.
+// kept running. Tasks can only have requirements after it.
 func (p *Placement) SetExact() {
 	p.exact = true
 	for _, w := range p.workers {
@@ -99,7 +99,7 @@ func (p *Placement) NextDeadline() (at int64) {
 	return at
 }
 
-// Next returns the best candidate that the limits allow and for which a worker may have room, or
+// Next returns the best candidate that the limits allow and for which a worker may have capacity, or
 // nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
 func (p *Placement) Next(fair bool) *Task {
 	t := p.nextInOrder(fair)
@@ -135,16 +135,16 @@ func (p *Placement) nextInOrder(fair bool) *Task {
 type Preference struct {
 	Holder *Worker // worker that has the data of the task, or nil
 	Alone  bool    // the task must run alone
-	// Unwanted has the IDs of workers that get the task only if no other one has room.
+	// Unwanted has the IDs of workers that get the task only if no other one has capacity.
 	Unwanted []string
 	Until    int64 // log time before which a worker that ends is unwanted too
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
-// has room. Next then skips the tasks for these workers until one of them gains room. A task with a
-// request reserves a worker instead.
+// has capacity. Next then skips the tasks for these workers until one of them gains capacity. A task with a
+// requirement reserves a worker instead.
 func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
-	if sub := t.bucket.subqueue; sub.request != nil {
+	if sub := t.bucket.subqueue; sub.requirement != nil {
 		w = p.chooseFor(sub, prefer)
 		if w == nil {
 			p.reserve(t)
@@ -167,7 +167,7 @@ func (p *Placement) markFull(g *workerGroup) {
 	p.updateGroup(g)
 }
 
-// chooseWorker returns the worker for a candidate, or nil if none has room. A task stays
+// chooseWorker returns the worker for a candidate, or nil if none has capacity. A task stays
 // with its holder if that has a free slot, or if no worker has one. Otherwise the worker with
 // the most free slots gets the candidate, and the first one by ID among equals. A candidate that must
 // run alone gets the worker with the lowest load instead.
@@ -176,7 +176,7 @@ func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 	if prefer.Alone {
 		best = g.leastLoaded()
 	}
-	if h := prefer.Holder; h != nil && g.has(h) && h.hasRoomIn(g.pool) && g.keeps(h, best) {
+	if h := prefer.Holder; h != nil && g.has(h) && h.hasCapacityIn(g.pool) && g.keeps(h, best) {
 		return h
 	}
 	return best

@@ -3,7 +3,7 @@ package placement
 import "strconv"
 
 // The tasks of a pool use slots that each worker has for them alone, beside its ordinary slots. They take nothing of the
-// worker's offer, so they neither wait for requests and reservations nor delay them. A task with a request needs a part
+// worker's offer, so they neither wait for requirements and reservations nor delay them. A task with a requirement needs a part
 // of that offer, and therefore uses an ordinary slot even if its Demand names a pool.
 //
 // The pool is a part of a needsSet, and only sets with the same pool share a workerGroup. So a group is full
@@ -41,7 +41,7 @@ func (t *Task) Pool() Pool {
 }
 
 func (sub *subqueue) pool() Pool {
-	if sub.request != nil {
+	if sub.requirement != nil {
 		return Pool{}
 	}
 	return sub.needs.pool
@@ -53,7 +53,7 @@ func (p *Placement) SetPool(t *Task, o Pool) {
 		return
 	}
 	at := t.bucket.subqueue.key()
-	at.needs = p.openNeedsSet(at.needs.needs, newAvoidance(at.needs.rules(), at.request), o)
+	at.needs = p.openNeedsSet(at.needs.needs, newAvoidance(at.needs.rules(), at.requirement), o)
 	p.move(t, p.openBucket(at, t.bucket.key))
 }
 
@@ -97,16 +97,16 @@ func (w *Worker) freeIn(o Pool) int { return w.SlotsIn(o) - w.LoadIn(o) }
 // computingIn returns the number of a pool's attempts that the worker runs at once if they never wait.
 func (w *Worker) computingIn(o Pool) int { return int(min(o.Slots, w.capacity.Slots)) }
 
-// hasRoomIn is hasRoom for the slots of a pool.
-func (w *Worker) hasRoomIn(o Pool) bool {
+// hasCapacityIn is hasCapacity for the slots of a pool.
+func (w *Worker) hasCapacityIn(o Pool) bool {
 	if o.IsOrdinary() {
-		return w.hasRoom()
+		return w.hasCapacity()
 	}
 	use := w.pools[o.Name]
 	return w.takes() && w.accepts() && use.load < int(o.Slots)+w.computingIn(o)*use.ahead
 }
 
-// keeps reports whether a task stays with its holder, which has room, although another worker is the best one.
+// keeps reports whether a task stays with its holder, which has capacity, although another worker is the best one.
 func (g *workerGroup) keeps(holder, best *Worker) bool {
 	o := g.pool
 	if o.IsOrdinary() {
@@ -119,7 +119,7 @@ func (g *workerGroup) keeps(holder, best *Worker) bool {
 
 // WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and could run on the worker.
 func (w *Worker) WaitingFor(o Pool) (list []*Task) {
-	for _, m := range w.members {
+	for _, m := range w.seats {
 		if m.group.pool != o {
 			continue
 		}

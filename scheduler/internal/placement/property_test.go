@@ -53,7 +53,7 @@ type driver struct {
 	rnd       *rand.Rand
 	fair      bool
 	exact     bool
-	asking    bool // tasks can have requests
+	asking    bool // tasks can have requirements
 	limited   bool // tasks can have the limit of a job
 	shared    bool // tasks can have owners
 	jobLimits map[string]JobLimit
@@ -169,7 +169,7 @@ func (d *driver) submit() {
 		t.JobLimit = d.jobLimits[t.job]
 	}
 	if d.asking && d.one(2) {
-		t.Request = d.drawRequest()
+		t.Requirement = d.drawRequirement()
 	}
 	if d.shared && !d.one(4) {
 		t.Share = Share{Owner: pick(d, []string{"ann", "bob", "cy"}), Queue: t.queue()}
@@ -343,7 +343,7 @@ func (d *driver) compare() error {
 	if d.p.NeedsSets() != len(needs) || d.p.Keys() != len(d.keys) || d.p.NextDeadline() != d.nextDeadline() {
 		return fmt.Errorf("%d sets of needs, %d keys and deadline %d, want %d, %d and %d", d.p.NeedsSets(), d.p.Keys(), d.p.NextDeadline(), len(needs), len(d.keys), d.nextDeadline())
 	}
-	return errors.Join(checkBuckets(d.p, live), checkGroups(d.p), checkLimiters(d.p), checkRequests(d.p))
+	return errors.Join(checkBuckets(d.p, live), checkGroups(d.p), checkLimiters(d.p), checkRequirements(d.p))
 }
 
 // settle sometimes checks the Store, and sometimes continues with a Placement that is loaded from it.

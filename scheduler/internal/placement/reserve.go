@@ -2,15 +2,15 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// A large request would never find room if smaller tasks took every gap. So a candidate with a request for
-// which no worker has room reserves a worker that is large enough, and the candidates after it cannot use that
-// worker. If the request has counted resources, they can still use the CPUs, memory and slots that it does not need.
+// A large requirement would never find capacity if smaller tasks took every gap. So a candidate with a requirement for
+// which no worker has capacity reserves a worker that is large enough, and the candidates after it cannot use that
+// worker. If the requirement has counted resources, they can still use the CPUs, memory and slots that it does not need.
 //
 // Reservations last for one round, which ends when Next returns nil. Each round derives them again from the
 // workers and candidates, so they are not stored. The choice is stable nevertheless. It is the worker that is
 // expected to be empty first, and that time cannot rise while the worker is reserved.
 
-// maxReservations is the number of reservations for each class of requests. Each subqueue makes at most one. A
+// maxReservations is the number of reservations for each class of requirements. Each subqueue makes at most one. A
 // class gets at most half of the workers of a group, unless there is only one.
 const maxReservations = 8
 
@@ -27,7 +27,7 @@ type reservation struct {
 	key    *key // can be nil
 }
 
-// nextOfAll is Next while candidates have requests. The result can also be a candidate that will reserve a worker.
+// nextOfAll is Next while candidates have requirements. The result can also be a candidate that will reserve a worker.
 func (p *Placement) nextOfAll(fair bool) *Task {
 	for len(p.readyGroups) > 0 && p.readyGroups[0].freest() == nil {
 		p.markFull(p.readyGroups[0])
@@ -39,7 +39,7 @@ func (p *Placement) nextOfAll(fair bool) *Task {
 	worse := func(sub *subqueue) bool { return best.Task != nil && best.Before(sub.best()) }
 	if sub, found := heap.First(p.asking, func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
 		best = sub.best()
-		if p.firstWithRoom(sub) == nil { // it reserves even if it is not the turn of its key
+		if p.firstWithCapacity(sub) == nil { // it reserves even if it is not the turn of its key
 			return best.Task
 		}
 	}
@@ -71,7 +71,7 @@ func (p *Placement) nextTurn() (best *bucket) {
 	return best
 }
 
-// nextAsking is like next for a subqueue with a request, whose heap ignores reservations.
+// nextAsking is like next for a subqueue with a requirement, whose heap ignores reservations.
 func (sub *subqueue) nextAsking() *bucket {
 	other, found := heap.First(sub.turns, func(b byTurn[*bucket]) bool { return b.item.key.limiter.kept == 0 })
 	if found && other.item.before(sub.next(), true) {
@@ -80,14 +80,14 @@ func (sub *subqueue) nextAsking() *bucket {
 	return sub.next()
 }
 
-// canAct reports whether a candidate of a subqueue with a request can start or reserve a worker.
+// canAct reports whether a candidate of a subqueue with a requirement can start or reserve a worker.
 func (p *Placement) canAct(sub *subqueue) bool {
-	return sub.server != nil && !sub.reserves && !sub.queue.limiter.blocked && (p.firstWithRoom(sub) != nil || p.toReserve(sub) != nil)
+	return sub.server != nil && !sub.reserves && !sub.queue.limiter.blocked && (p.firstWithCapacity(sub) != nil || p.toReserve(sub) != nil)
 }
 
 // toReserve returns the worker that a subqueue would reserve, or nil.
 func (p *Placement) toReserve(sub *subqueue) *Worker {
-	g, r := sub.needs.group, sub.request
+	g, r := sub.needs.group, sub.requirement
 	if p.reserved[r.class] == maxReservations || g.reserved[r.class] >= max(1, g.takers/2) {
 		return nil
 	}
@@ -105,10 +105,10 @@ func (p *Placement) reserve(t *Task) {
 	sub, k := t.bucket.subqueue, t.bucket.key
 	w := p.toReserve(sub)
 	p.reservations = append(p.reservations, reservation{w, sub, k})
-	p.reserved[sub.request.class]++
-	sub.reserves, w.reserved = true, sub.request
-	w.sum.Add(sub.request.Amounts)
-	w.updateMembers()
+	p.reserved[sub.requirement.class]++
+	sub.reserves, w.reserved = true, sub.requirement
+	w.sum.Add(sub.requirement.Amounts)
+	w.updateSeats()
 	p.keepPlaces(sub, k, 1)
 }
 
@@ -142,10 +142,10 @@ func (p *Placement) keepPlaces(sub *subqueue, k *key, by int) {
 	}
 }
 
-// wanted reports whether a worker is large enough for a candidate with a request, which may therefore reserve it.
+// wanted reports whether a worker is large enough for a candidate with a requirement, which may therefore reserve it.
 func (p *Placement) wanted(w *Worker) bool {
 	for _, sub := range p.asking {
-		if !sub.queue.limiter.blocked && w.serves(sub.request, p.now) && sub.needs.group.has(w) {
+		if !sub.queue.limiter.blocked && w.serves(sub.requirement, p.now) && sub.needs.group.has(w) {
 			return true
 		}
 	}

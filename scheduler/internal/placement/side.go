@@ -135,7 +135,7 @@ func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
 		isRival := sub.side() != 0 && sub.side() != own.Side
 		return isRival && sub.best().Task.priority >= priority && sub.share.running <= own.running
 	}
-	for _, m := range w.members {
+	for _, m := range w.seats {
 		g := m.group
 		if g.pool == booked.Pool() && g.freest() == nil && slices.ContainsFunc(g.ready, hasTurn) {
 			return true

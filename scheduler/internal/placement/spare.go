@@ -2,7 +2,7 @@ package placement
 
 import "slices"
 
-// A second attempt of a task may only use room that no candidate wants. These methods answer that for a given log
+// A second attempt of a task may only use capacity that no candidate wants. These methods answer that for a given log
 // time. They change nothing, so queries can call them.
 
 // HasFreeSlot reports whether the worker could start an attempt at once as far as its slots go.
@@ -15,7 +15,7 @@ func (t *Task) BelowLimits(now int64) bool {
 
 // CanSpare reports whether one more attempt of a task fits on the worker at once, and no candidate waits for that worker.
 func (w *Worker) CanSpare(t *Task, now int64) bool {
-	return t.group().has(w) && w.canStart(t.request(), now) && !w.obstructs(nil, now)
+	return t.group().has(w) && w.canStart(t.requirement(), now) && !w.obstructs(nil, now)
 }
 
 // Obstructs reports whether the booking of a task on the worker keeps a candidate waiting, for the worker or for a limit.
@@ -54,9 +54,9 @@ func (w *Worker) isAwaited(b, booked *bucket, now int64) bool {
 		}
 		limited = true
 	}
-	g, r := b.subqueue.needs.group, b.subqueue.request
+	g, r := b.subqueue.needs.group, b.subqueue.requirement
 	if o := b.subqueue.pool(); !o.IsOrdinary() { // a second attempt has an ordinary slot
-		return limited && slices.ContainsFunc(g.workers, func(other *Worker) bool { return other.hasRoomIn(o) })
+		return limited && slices.ContainsFunc(g.workers, func(other *Worker) bool { return other.hasCapacityIn(o) })
 	}
 	if r == nil {
 		r = nothing

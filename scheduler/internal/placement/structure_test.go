@@ -16,8 +16,8 @@ func checkBuckets(p *Placement, live []*Task) error {
 	}
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
-		inGroup := sub.request == nil && !sub.queue.limiter.blocked && !sub.heldByJob()
-		if (sub.request != nil && len(sub.ready) > 0 && !sub.heldByJob()) != slices.Contains(p.asking, sub) || !ordered(p.asking) {
+		inGroup := sub.requirement == nil && !sub.queue.limiter.blocked && !sub.heldByJob()
+		if (sub.requirement != nil && len(sub.ready) > 0 && !sub.heldByJob()) != slices.Contains(p.asking, sub) || !ordered(p.asking) {
 			return fmt.Errorf("the subqueues with requests are incomplete or out of order at %q", sub.needs.needs)
 		}
 		open := b.key == nil || !b.key.limiter.blocked
@@ -90,10 +90,10 @@ func checkGroups(p *Placement) error {
 		if sets[g] != len(g.sets) || len(g.sets) == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
 			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], len(g.sets))
 		}
-		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasRoom() && !slices.Contains(g.open, w.memberOf(g)) }) {
+		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasCapacity() && !slices.Contains(g.open, w.seatIn(g)) }) {
 			return fmt.Errorf("the workers with room of group %d are out of order or incomplete", i)
 		}
-		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasRoom) {
+		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasCapacity) {
 			return fmt.Errorf("worker group %d is marked as full and has room", i)
 		}
 	}

@@ -15,14 +15,14 @@ type Task struct {
 
 // Demand describes where a task can run and which limits apply to it.
 type Demand struct {
-	Needs    []string // labels and handlers that its worker must have, sorted
-	Queue    string   // empty means DefaultQueue
-	Key      string   // empty: the limits of keys do not apply
-	JobLimit JobLimit
-	Share    Share
-	Request  Request
-	Avoid    []Avoid // see avoid.go
-	Pool     Pool    // see pool.go
+	Needs       []string // labels and handlers that its worker must have, sorted
+	Queue       string   // empty means DefaultQueue
+	Key         string   // empty: the limits of keys do not apply
+	JobLimit    JobLimit
+	Share       Share
+	Requirement Requirement
+	Avoid       []Avoid // see avoid.go
+	Pool        Pool    // see pool.go
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.
@@ -38,7 +38,7 @@ func (p *Placement) Join(t *Task, d Demand) {
 }
 
 func (p *Placement) bucketFor(d Demand) *bucket {
-	r, j, s := p.openRequest(&d.Request), p.openJob(d.JobLimit), p.openShare(d.Share)
+	r, j, s := p.openRequirement(&d.Requirement), p.openJob(d.JobLimit), p.openShare(d.Share)
 	takesAnySlot := len(d.Needs) == 0 && len(d.Avoid) == 0 && d.Pool.IsOrdinary()
 	if takesAnySlot && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == nil {
 		return p.defaultBucket
@@ -52,7 +52,7 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 		k = p.openKey(q, d.Key)
 	}
 	set := p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r), d.Pool)
-	return p.openBucket(subqueueKey{queue: q, needs: set, request: r, job: j, share: s}, k)
+	return p.openBucket(subqueueKey{queue: q, needs: set, requirement: r, job: j, share: s}, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing
@@ -82,10 +82,10 @@ func (t *Task) CountDeferred(by int) {
 }
 
 // Served reports whether a worker with the needs of the task accepts tasks, and could run this one when it has
-// room. The task must have joined.
+// capacity. The task must have joined.
 func (t *Task) Served() bool {
 	sub := t.bucket.subqueue
-	return sub.needs.served && sub.request == nil || sub.server != nil
+	return sub.needs.served && sub.requirement == nil || sub.server != nil
 }
 
 // Fits reports whether a worker meets the needs of the task, which must have joined.

@@ -14,8 +14,8 @@ import "farm/scheduler/internal/heap"
 //	  workerGroup.turns    subqueues
 //	    subqueue.turns     buckets with keys
 //
-// A key can have hundreds of buckets with requests, so a change of the key must be cheap for each. Subqueues with
-// a request are therefore in no heap by turns, and their own heaps ignore reservations. See nextTurn.
+// A key can have hundreds of buckets with requirements, so a change of the key must be cheap for each. Subqueues with
+// a requirement are therefore in no heap by turns, and their own heaps ignore reservations. See nextTurn.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
 type byTurn[T ranked[T]] struct{ item T }
@@ -30,7 +30,7 @@ type ranked[T any] interface {
 func (b byTurn[T]) Before(o byTurn[T]) bool  { return b.item.turnBefore(o.item) }
 func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
 
-func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.request == nil) }
+func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.requirement == nil) }
 
 // before compares the turns of two buckets. With reservations, a key that has one comes last, see Placement.reserve.
 func (b *bucket) before(o *bucket, reservations bool) bool {
@@ -69,7 +69,7 @@ func (p *Placement) changeRunning(k *key, change func()) {
 	}
 }
 
-// changeTurn is changeRunning without the buckets that have a request.
+// changeTurn is changeRunning without the buckets that have a requirement.
 func (p *Placement) changeTurn(k *key, change func()) {
 	k.counting = true
 	for _, b := range k.buckets {
@@ -88,7 +88,7 @@ func (p *Placement) changeTurn(k *key, change func()) {
 func (b *bucket) updateTurn() {
 	if b.key != nil {
 		isOpen := len(b.candidates) > 0 && !b.key.limiter.blocked
-		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, isOpen && (!b.key.counting || b.subqueue.request != nil))
+		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, isOpen && (!b.key.counting || b.subqueue.requirement != nil))
 	}
 }
 

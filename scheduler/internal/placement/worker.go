@@ -22,16 +22,16 @@ type Worker struct {
 	SeeksFolders bool
 	Unseen       []Unseen
 
-	in          *Placement // nil before AddWorkers and after RemoveWorker
-	capacity    Capacity
-	offer       Offer
-	sum         resources.Sum // of the booked slots, and of reserved
-	requests    int           // booked attempts with a request
-	reserved    *request      // see reserve.go
-	load        int           // booked slots, including those in advance
-	members     []*member     // one for each group to which it belongs
-	marks       []Mark        // see avoid.go
-	hasHandlers bool          // offers handlers, so it runs no cells
+	in           *Placement // nil before AddWorkers and after RemoveWorker
+	capacity     Capacity
+	offer        Offer
+	sum          resources.Sum // of the booked slots, and of reserved
+	requirements int           // booked attempts with a requirement
+	reserved     *requirement  // see reserve.go
+	load         int           // booked slots, including those in advance
+	seats        []*seat       // one for each group to which it belongs
+	marks        []Mark        // see avoid.go
+	hasHandlers  bool          // offers handlers, so it runs no cells
 
 	pools map[string]poolUse // by name, see pool.go
 }
@@ -66,16 +66,16 @@ func (w *Worker) fits(needs []string) bool {
 	return !w.hasHandlers || kinds.Hosted(needs)
 }
 
-// takes reports whether the worker takes tasks, now or when it has room.
+// takes reports whether the worker takes tasks, now or when it has capacity.
 func (w *Worker) takes() bool { return !w.capacity.Drain && w.capacity.Slots > 0 }
 
 // accepts reports whether the worker takes new tasks at all.
 func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
 
-// hasRoom reports whether one more slot of the worker can be booked for a task without a request, perhaps in
-// advance. Any such tasks fit into the offer together. Beside a request they may not, so nothing is booked in advance then.
-func (w *Worker) hasRoom() bool {
-	if w.requests > 0 || w.reserved != nil {
+// hasCapacity reports whether one more slot of the worker can be booked for a task without a requirement, perhaps in
+// advance. Any such tasks fit into the offer together. Beside a requirement they may not, so nothing is booked in advance then.
+func (w *Worker) hasCapacity() bool {
+	if w.requirements > 0 || w.reserved != nil {
 		return w.canStart(nothing, 0)
 	}
 	return w.accepts() && w.load < int(w.capacity.Slots)*(1+w.capacity.Ahead)
@@ -85,21 +85,21 @@ func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 
 // CanFollow reports whether a task can share a slot that is booked on the worker, see Booking.Shared.
 // The task does not wait for its turn as a candidate, so no limit may apply to it, and it must not keep the
-// slot from a candidate with a request. Neither it nor the others in the slot can have a request.
+// slot from a candidate with a requirement. Neither it nor the others in the slot can have a requirement.
 func (w *Worker) CanFollow(t *Task) bool {
 	unlimited := !t.Limited() && !t.HasClaim()
-	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.keepsFromRequest(t)
+	return unlimited && w.accepts() && t.group().has(w) && t.requirement() == nothing && !w.keepsFromRequirement(t)
 }
 
-// keepsFromRequest reports whether a candidate with a request may want the slot of a task.
-func (w *Worker) keepsFromRequest(t *Task) bool {
+// keepsFromRequirement reports whether a candidate with a requirement may want the slot of a task.
+func (w *Worker) keepsFromRequirement(t *Task) bool {
 	return t.Pool().IsOrdinary() && w.in.wanted(w)
 }
 
-// CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its request,
+// CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its requirement,
 // as one of at most ahead tasks for each slot.
 func (w *Worker) CanQueue(t *Task, ahead int) bool {
-	suits := t.group().has(w) && w.serves(t.request(), w.in.now)
+	suits := t.group().has(w) && w.serves(t.requirement(), w.in.now)
 	return suits && w.accepts() && w.reserved == nil && w.LoadIn(t.Pool()) < w.SlotsIn(t.Pool())*(1+ahead)
 }
 
@@ -114,8 +114,8 @@ func (p *Placement) AddWorkers(workers ...*Worker) {
 		}
 		p.leaveGroups(w)
 		p.joinGroups(w)
-		p.noteGain(w)
-		p.noteOffer(w)
+		p.recordGain(w)
+		p.markOfferChanged(w)
 	}
 	p.reopenGroups()
 }
@@ -127,7 +127,7 @@ func (p *Placement) RemoveWorker(w *Worker) {
 	}
 	w.in = nil
 	p.leaveGroups(w)
-	p.noteOffer(w)
+	p.markOfferChanged(w)
 	p.reopenGroups()
 }
 
@@ -136,7 +136,7 @@ func (p *Placement) SetCapacity(w *Worker, c Capacity) {
 	took, wasAway := w.takes(), w.capacity.Away
 	w.capacity = c
 	if w.takes() != took || c.Away != wasAway {
-		p.noteOffer(w)
+		p.markOfferChanged(w)
 	}
 	p.updateWorker(w)
 }
@@ -144,15 +144,15 @@ func (p *Placement) SetCapacity(w *Worker, c Capacity) {
 // SetOffer is like SetCapacity for the offer of a worker.
 func (p *Placement) SetOffer(w *Worker, o Offer) {
 	w.offer = o
-	p.noteOffer(w)
+	p.markOfferChanged(w)
 	p.updateWorker(w)
 }
 
-// updateWorker follows a change that may have given a worker room.
+// updateWorker follows a change that may have given a worker capacity.
 func (p *Placement) updateWorker(w *Worker) {
-	w.updateMembers()
+	w.updateSeats()
 	p.updateGroups(w)
-	p.noteGain(w)
+	p.recordGain(w)
 }
 
 // StopAhead sets Capacity.Ahead to 0.

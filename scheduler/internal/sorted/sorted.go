@@ -58,7 +58,7 @@ func Put[K cmp.Ordered, V any](m *Map[K, V], key K, value V) {
 		m.blocks[block] = entries
 		return
 	}
-	// Both halves are copies, because keys that arrive in order would leave each first half with twice the room.
+	// Both halves are copies, because keys that arrive in order would leave each first half with twice the capacity.
 	half := len(entries) / 2
 	m.blocks = slices.Replace(m.blocks, block, block+1, slices.Clone(entries[:half]), slices.Clone(entries[half:]))
 }

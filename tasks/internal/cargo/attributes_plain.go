@@ -14,9 +14,9 @@ import (
 // If no present worker can run new work, nobody knows the release of the workers that will come. Each bundle with attributes
 // then travels with a plain twin, which the farm gives to the workers that cannot read attributes.
 
-// plainRoomShare is the part of the farm's free room that the files of one job or task can need at most if they
+// plainSpaceShare is the part of the farm's free space that the files of one job or task can need at most if they
 // get twins. A twin needs few new chunks, but counts in full towards the limit of files.
-const plainRoomShare = 4
+const plainSpaceShare = 4
 
 // Demand is what a task asks of its worker.
 type Demand struct {
@@ -51,7 +51,7 @@ func (c *Carrier) AwaitsWorkers(ctx context.Context, d Demand, bytes int64) (boo
 		return false, err
 	}
 	s := r.GetStatus()
-	return feature.PlainBundles.In(s.GetLevel()) && bytes <= FileRoom(s)/plainRoomShare && !slices.ContainsFunc(s.GetWorkers(), d.suits), nil
+	return feature.PlainBundles.In(s.GetLevel()) && bytes <= FileSpace(s)/plainSpaceShare && !slices.ContainsFunc(s.GetWorkers(), d.suits), nil
 }
 
 // PlainTwin returns a parcel with the same files as one that has attributes.

@@ -265,7 +265,7 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 			lacking, bytes = append(lacking, p), bytes+n
 		}
 	}
-	return lacking, c.CheckRoom(ctx, bytes)
+	return lacking, c.CheckSpace(ctx, bytes)
 }
 
 // checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads the parcel,
@@ -302,29 +302,29 @@ func (c *Carrier) lackingBytes(ctx context.Context, m *api.Manifest) (int64, err
 // UseGrantedFolder is the remedy for files that are too large for the farm.
 const UseGrantedFolder = "keep large data in a folder that the workers grant (farm worker --grant read:NAME=DIR), and ask for it with --use read:NAME or Grants"
 
-// CheckRoom returns ErrLimit if the farm cannot store further files of this size.
-func (c *Carrier) CheckRoom(ctx context.Context, bytes int64) error {
+// CheckSpace returns ErrLimit if the farm cannot store further files of this size.
+func (c *Carrier) CheckSpace(ctx context.Context, bytes int64) error {
 	if bytes == 0 {
 		return nil
 	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	switch s := r.GetStatus(); {
-	case errors.Is(err, conn.ErrDenied): // the role call cannot ask, and learns of a lack of room with its submission
+	case errors.Is(err, conn.ErrDenied): // the role call cannot ask, and learns of a lack of space with its submission
 	case err != nil:
 		return fmt.Errorf("status: %w", err)
 	case s.GetFull() != "":
 		return conn.ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: s.Full})
-	case bytes > FileRoom(s):
+	case bytes > FileSpace(s):
 		return fmt.Errorf("%w: the files need %s, but the farm has room for %s: drop finished tasks with files, or %s",
-			conn.ErrLimit, resources.FormatSize(bytes), resources.FormatSize(FileRoom(s)), UseGrantedFolder)
+			conn.ErrLimit, resources.FormatSize(bytes), resources.FormatSize(FileSpace(s)), UseGrantedFolder)
 	}
 	return nil
 }
 
-// FileRoom returns the number of bytes that the farm can still store.
-func FileRoom(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.MaxInt64)) }
+// FileSpace returns the number of bytes that the farm can still store.
+func FileSpace(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.MaxInt64)) }
 
-// putChunks uploads chunks. It waits while the farm has no room for them, for example because of the unused
+// putChunks uploads chunks. It waits while the farm has no space for them, for example because of the unused
 // chunks of other clients.
 func (c *Carrier) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	defer c.change(func(now *Counts) { now.Waiting = "" })
@@ -341,8 +341,8 @@ func (c *Carrier) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	}
 }
 
-// RoomFor returns the bytes that the farm lacks of the large ones among some parcels.
-func (c *Carrier) RoomFor(ctx context.Context, parcels []*Parcel) (bytes int64, err error) {
+// MissingBytes returns the bytes that the farm lacks of the large ones among some parcels.
+func (c *Carrier) MissingBytes(ctx context.Context, parcels []*Parcel) (bytes int64, err error) {
 	for _, p := range parcels {
 		if p.Size < largeParcel {
 			continue

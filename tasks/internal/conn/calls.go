@@ -138,19 +138,19 @@ func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*a
 	cl := &Call{msg: msg, size: size, weight: int64(size + callOverhead), long: long, done: done, started: time.Now()}
 	cl.deadline, _ = ctx.Deadline()
 	cl.waitForRoom(cl.started)
-	if !c.pendingRoom.TryAcquire(cl.weight) {
-		if err := c.pendingRoom.Acquire(ctx, cl.weight); err != nil {
+	if !c.pendingCredit.TryAcquire(cl.weight) {
+		if err := c.pendingCredit.Acquire(ctx, cl.weight); err != nil {
 			return nil, ContextError(ctx)
 		}
 	}
 	if ctx.Err() != nil {
-		c.pendingRoom.Release(cl.weight)
+		c.pendingCredit.Release(cl.weight)
 		return nil, ContextError(ctx)
 	}
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
-		c.pendingRoom.Release(cl.weight)
+		c.pendingCredit.Release(cl.weight)
 		return nil, ErrClosed
 	}
 	c.addCall(cl)
@@ -191,8 +191,8 @@ func (c *Conn) addCall(cl *Call) {
 	c.seq++
 	cl.msg.Seq, cl.msg.LargeResults = c.seq, true
 	c.pending[c.seq] = cl
-	if c.resting {
-		c.resting = false
+	if c.dormant {
+		c.dormant = false
 		select {
 		case c.active <- struct{}{}:
 		default:
@@ -221,7 +221,7 @@ func (c *Conn) removePending(cl *Call) bool {
 		return false
 	}
 	delete(c.pending, cl.msg.Seq)
-	c.pendingRoom.Release(cl.weight)
+	c.pendingCredit.Release(cl.weight)
 	return true
 }
 

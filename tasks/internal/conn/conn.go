@@ -33,11 +33,11 @@ const (
 	// MaxCall is the size of the largest request, in bytes.
 	MaxCall = api.MaxMessage - 64<<10
 	// maxPending is the greatest total size of the calls that wait for answers, in bytes. A further
-	// call waits until there is room.
+	// call waits until there is credit.
 	maxPending = 64 << 20
 	// callOverhead is added to the size of each call in that total, and so limits the number of
 	// calls to 8,192. That is half of the number that a node accepts from one stream. The other
-	// half is room for calls that the client has abandoned and the node still processes.
+	// half is for calls that the client has abandoned and the node still processes.
 	callOverhead = 8 << 10
 	// maxBatchCalls and maxBatchBytes limit one message with several calls. A larger call travels
 	// alone.
@@ -82,16 +82,16 @@ const (
 // answer. It has four goroutines: run opens one stream after the other, write and read serve the
 // current stream, and checkTimeouts enforces the timeouts of all calls.
 type Conn struct {
-	timeout     time.Duration
-	dialer      *Dialer
-	localFolder func() string   // see credential.LocalFolder
-	ctx         context.Context // cancelled by Close
-	cancel      context.CancelFunc
-	stopped     sync.WaitGroup
-	pendingRoom *semaphore.Weighted
-	wake        chan struct{} // holds a token when queue has grown
-	active      chan struct{} // holds a token when a call has ended the rest of checkTimeouts
-	level       atomic.Uint64 // feature level of the farm, from the newest answer that AtLevel received
+	timeout       time.Duration
+	dialer        *Dialer
+	localFolder   func() string   // see credential.LocalFolder
+	ctx           context.Context // cancelled by Close
+	cancel        context.CancelFunc
+	stopped       sync.WaitGroup
+	pendingCredit *semaphore.Weighted
+	wake          chan struct{} // holds a token when queue has grown
+	active        chan struct{} // holds a token when a call has ended the rest of checkTimeouts
+	level         atomic.Uint64 // feature level of the farm, from the newest answer that AtLevel received
 
 	mu            sync.Mutex
 	closed        bool
@@ -113,7 +113,7 @@ type Conn struct {
 	membersCall   *Call         // newest call that asks for the members
 	askAfter      time.Duration // see askInterval
 	stalls        int           // see answerTimeout
-	resting       bool          // checkTimeouts waits for the next question, or for a token in active
+	dormant       bool          // checkTimeouts waits for the next question, or for a token in active
 	preferredAddr string        // address to try first, or empty
 	movedTerm     uint64        // Raft term in which the client last moved to the leader
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
@@ -136,7 +136,7 @@ func Open(ctx context.Context, addrs []string, timeout time.Duration, d *Dialer)
 func newConn(addrs []string, timeout time.Duration, d *Dialer) *Conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Conn{
-		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingRoom: semaphore.NewWeighted(maxPending),
+		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingCredit: semaphore.NewWeighted(maxPending),
 		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*Call{}, changed: make(chan struct{}),
 		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
 	}

@@ -59,7 +59,7 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	c.mu.Lock()
 	first := c.cluster == "" // later, another farm may have taken the port of a single node
 	if !first && slices.Contains(c.givenAddrs, addr) {
-		c.successor.Note(addr, err)
+		c.successor.Record(addr, err)
 		if c.successor.Err() != nil && c.session == nil {
 			c.setSession(nil) // wakes up a worker in WorkerAddresses
 		}
@@ -96,8 +96,8 @@ func (c *Conn) connectLimit() time.Duration {
 	return connectTimeout << c.slowDials
 }
 
-// noteDials records how the attempts to connect with all nodes have ended. fastest is the time of the shortest one.
-func (c *Conn) noteDials(connected bool, fastest time.Duration) {
+// recordDials records how the attempts to connect with all nodes have ended. fastest is the time of the shortest one.
+func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if connected {

@@ -11,8 +11,8 @@ import (
 	"farm/tasks/internal/fake"
 )
 
-// A client that may rest for an hour asks again as soon as a call waits, and so leaves a node that has stalled.
-func TestCallEndsTheRestOfAClient(t *testing.T) {
+// A client that may be dormant for an hour asks again as soon as a call waits, and so leaves a node that has stalled.
+func TestCallWakesADormantClient(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		var questions atomic.Int64
 		n := fake.Start(t, func(n *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
@@ -27,7 +27,7 @@ func TestCallEndsTheRestOfAClient(t *testing.T) {
 				t.Fatal("the client does not rest")
 			}
 			c.mu.Lock()
-			if c.resting {
+			if c.dormant {
 				rest = c.nextCheck(time.Now())
 			}
 			c.mu.Unlock()

@@ -119,7 +119,7 @@ func (c *Conn) findOld(ctx context.Context, calls []*api.Call, old []bool) error
 	return nil
 }
 
-// settle notes the errors of a round, and returns the indexes of the calls that need another one.
+// settle records the errors of a round, and returns the indexes of the calls that need another one.
 // The first call never does.
 func (s *sequence) settle(round []*link, errs []error) (again []int) {
 	for k, err := range errs {

@@ -17,7 +17,7 @@ type modelFarm struct {
 	level     uint64
 	freesKeys bool // each task ends before the next submission arrives
 	exists    map[string]bool
-	holders   map[string]string
+	owners    map[string]string
 	created   []string
 }
 
@@ -35,16 +35,16 @@ func (f *modelFarm) answer(_ *fake.Node, stream *fake.Stream, c *api.Call) *api.
 }
 
 func (f *modelFarm) decide(task *api.Submit) *api.Reply {
-	switch holder := f.holders[task.Unique.GetKey()]; {
+	switch owner := f.owners[task.Unique.GetKey()]; {
 	case strings.HasSuffix(task.Id, "!"):
 		return fake.Failure(api.Code_INVALID, "refused")
-	case holder != "":
-		return fake.Done(holder)
+	case owner != "":
+		return fake.Done(owner)
 	case f.level >= 8 && !f.exists[task.Follows]:
 		return fake.Failure(api.Code_NOT_FOUND, "too early")
 	}
 	if task.Unique != nil && !f.freesKeys {
-		f.holders[task.Unique.Key] = task.Id
+		f.owners[task.Unique.Key] = task.Id
 	}
 	f.exists[task.Id] = true
 	f.created = append(f.created, task.Id)
@@ -53,7 +53,7 @@ func (f *modelFarm) decide(task *api.Submit) *api.Reply {
 
 // play submits a list, and returns the ID in each answer. The key "held" is in use already.
 func (f *modelFarm) play(t *testing.T, list string) (answers []string, rounds int64) {
-	f.exists, f.holders = map[string]bool{"": true}, map[string]string{"held": "earlier"}
+	f.exists, f.owners = map[string]bool{"": true}, map[string]string{"held": "earlier"}
 	calls := parseList(list)
 	answers = make([]string, len(calls))
 	faketime.Test(t, func(t *testing.T) {

@@ -25,13 +25,13 @@ func isUrgent(msg *api.Call) bool {
 
 // congestedSession returns the current session if a new call may have to wait behind other calls, and otherwise nil.
 func (c *Conn) congestedSession() *session {
-	hasRoom := c.pendingRoom.TryAcquire(callOverhead + largeCall)
-	if hasRoom {
-		c.pendingRoom.Release(callOverhead + largeCall)
+	hasCredit := c.pendingCredit.TryAcquire(callOverhead + largeCall)
+	if hasCredit {
+		c.pendingCredit.Release(callOverhead + largeCall)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if hasRoom && c.answeredSeq >= c.largeSeq {
+	if hasCredit && c.answeredSeq >= c.largeSeq {
 		return nil
 	}
 	return c.session

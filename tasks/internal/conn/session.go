@@ -153,7 +153,7 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 	c.mu.Unlock()
 	defer patience.Stop()
 	fastest := time.Duration(math.MaxInt64)
-	defer func() { c.noteDials(s != nil, fastest) }()
+	defer func() { c.recordDials(s != nil, fastest) }()
 	for pending := 1; pending > 0; {
 		select {
 		case a := <-answers:

@@ -38,7 +38,7 @@ func (c *Conn) checkTimeouts() {
 // nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
 // question for the members. The caller must hold mu.
 func (c *Conn) nextCheck(now time.Time) time.Duration {
-	c.resting = c.idle()
+	c.dormant = c.idle()
 	switch {
 	case len(c.pending) > 0:
 		return checkInterval * time.Duration(c.slowness())

@@ -47,8 +47,8 @@ type View struct {
 
 // Worker is a worker with handlers.
 type Worker interface {
-	// AtRest reports whether the worker agrees with the farm, and each of its handlers has had its Wait.
-	AtRest(View) bool
+	// IsQuiescent reports whether the worker agrees with the farm, and each of its handlers has had its Wait.
+	IsQuiescent(View) bool
 	// NextDue returns the time until the worker must next act on a handler. It returns false if it never must.
 	NextDue() (time.Duration, bool)
 	// Skip does what the worker would do if the given time had passed.

@@ -20,8 +20,8 @@ import (
 // maxHintWords is the greatest number of words of the messages that are examined as paths.
 const maxHintWords = 200
 
-// roomyTemp is the length of TMPDIR up to which it is hardly the cause of a socket's path that is too long.
-const roomyTemp = 50
+// shortTemp is the length of TMPDIR up to which it is hardly the cause of a socket's path that is too long.
+const shortTemp = 50
 
 // longSocketPath has the messages of common tools for such a path, in lower case.
 var longSocketPath = []string{"af_unix path", "too long for unix domain socket", "socket path", "socket name too long", "sun_path", "sun_len"}
@@ -44,7 +44,7 @@ func (p places) hint(messages string) string {
 	lower := strings.ToLower(messages)
 	isDenied := strings.Contains(lower, syscall.EACCES.Error())
 	blamesSocket := slices.ContainsFunc(longSocketPath, func(text string) bool { return strings.Contains(lower, text) })
-	if blamesSocket && len(p.temp) > roomyTemp {
+	if blamesSocket && len(p.temp) > shortTemp {
 		return fmt.Sprintf("TMPDIR has %d characters, and the path of a socket can have 107; give the worker a shorter --work-dir, or add --env TMPDIR=/tmp", len(p.temp))
 	}
 	if strings.Contains(lower, "module: command not found") {

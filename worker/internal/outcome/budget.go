@@ -60,7 +60,7 @@ func (b *Budget) Release(n int64) {
 	}
 }
 
-// Allocate returns n bytes, or a *headroom.Error if the process has no room for them.
+// Allocate returns n bytes, or a *headroom.Error if the process has no memory for them.
 func Allocate(n int) (b []byte, err error) {
 	err = headroom.Use(int64(n), func() { b = make([]byte, n) })
 	return b, err

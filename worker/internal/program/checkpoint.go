@@ -57,7 +57,7 @@ func (c *exchange) collectForCheckpoint(ctx context.Context, a *attempts.Attempt
 		}
 		return written, nil
 	}
-	if err := c.folder.CheckRoom(); err != nil { // much code ignores the errors of its writes
+	if err := c.folder.CheckSpace(); err != nil { // much code ignores the errors of its writes
 		return written, err
 	}
 	if err := c.folder.Collect(ctx, &written, workdir.Collection{}); err != nil {

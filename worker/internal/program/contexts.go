@@ -70,7 +70,7 @@ func (e *Executor) isCrowded() bool {
 			bytes += p.meter.Resident()
 		}
 	}
-	spare := e.Agent.PoolMemory(e.cfg.Limits.RoomBytes, 0) / contextsPart
+	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0) / contextsPart
 	return count > assured+e.contexts.places || (count > assured && bytes > spare)
 }
 

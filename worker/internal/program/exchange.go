@@ -222,7 +222,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 		c.hasContext = r.Bool()
 		return r.Done()
 	case protocol.FrameTemp:
-		return c.noteTemp(body)
+		return c.handleTemp(body)
 	case protocol.FrameCheckpoint:
 		return c.checkpoints.Add(c.link, protocol.FrameReply, body)
 	case protocol.FrameSubmit:

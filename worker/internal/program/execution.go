@@ -141,7 +141,7 @@ func (x *execution) run() {
 		x.dropProcess()
 		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
 	}
-	if p := x.process; p != nil && (x.misleads(report) || !p.rest()) {
+	if p := x.process; p != nil && (x.misleads(report) || !p.prepareForPool()) {
 		x.dropProcess()
 	}
 	x.Agent.Lock()
@@ -293,14 +293,14 @@ func (x *execution) prepare() (err error) {
 	p := &process{identity: x.identity}
 	if x.method != nil {
 		x.attempt.Unload(slow.NewProcess)
-		p.room, p.widestRoom, p.receiver = x.leastRoom(), x.leastRoom(), x.newReceiver()
+		p.supplement, p.widestSupplement, p.receiver = x.leastSupplement(), x.leastSupplement(), x.newReceiver()
 	}
 	defer func() {
 		if err != nil {
 			p.close()
 		}
 	}()
-	err = x.attempt.WithRoom(x.ctx, x.cfg.Dir, nil, func() (err error) {
+	err = x.attempt.WithSpace(x.ctx, x.cfg.Dir, nil, func() (err error) {
 		p.executable, err = x.cfg.Dir.Executable(x.ctx, x.executable())
 		return err
 	})
@@ -345,9 +345,9 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f != nil || err != nil {
 		p.kill()
 	}
-	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestRoom))
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestSupplement))
 	p.cpu += time.Duration(used.Cpu)
-	x.noteCost(time.Duration(used.Cpu))
+	x.recordCost(time.Duration(used.Cpu))
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {

@@ -31,15 +31,15 @@ type Config struct {
 
 // Limits has the limits of worker.Limits that apply to programs.
 type Limits struct {
-	MemoryBytes  int64         // for a task that does not ask for memory
-	StackBytes   int           // of one goroutine, unless the memory of the task permits more
-	RecycleBytes int64         // a process that has grown by more is not used again
-	RoomBytes    int64         // greatest memory for the namespace of a process, and for the namespaces of all waiting processes
-	CacheBytes   int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
-	ValueBytes   int           // of one variable
-	DeltaBytes   int64         // that one call can change in its namespace
-	Timeout      time.Duration // for a task without its own
-	StartTimeout time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
+	MemoryBytes     int64         // for a task that does not ask for memory
+	StackBytes      int           // of one goroutine, unless the memory of the task permits more
+	RecycleBytes    int64         // a process that has grown by more is not used again
+	SupplementBytes int64         // greatest memory for the namespace of a process, and for the namespaces of all waiting processes
+	CacheBytes      int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
+	ValueBytes      int           // of one variable
+	DeltaBytes      int64         // that one call can change in its namespace
+	Timeout         time.Duration // for a task without its own
+	StartTimeout    time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
 }
 
 // Executor is the agent's executor for programs. It is an agent.Service.
@@ -104,7 +104,7 @@ func (e *Executor) Run(ctx context.Context) {
 	e.Close(func() { e.dropIdle(func(*process) bool { return true }) })
 }
 
-// Tick implements agent.Service. It also ends processes that have waited too long or do not rest.
+// Tick implements agent.Service. It also ends processes that have waited too long or do not stay idle.
 func (e *Executor) Tick(now time.Time) {
 	e.Base.Tick(now)
 	e.Agent.Lock()

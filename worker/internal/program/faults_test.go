@@ -48,8 +48,8 @@ func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
 func TestWarmProcessGivesWayOnAFullDisk(t *testing.T) {
 	m := startMachine(t, 0)
 	pid := m.warm("a")
-	err := m.dir.WithRoom(t.Context(), nil, func() error { return syscall.ENOSPC })
-	if e, ok := errors.AsType[*workdir.RoomError](err); !ok || e.Crowded || syscall.Kill(pid, 0) == nil {
+	err := m.dir.WithSpace(t.Context(), nil, func() error { return syscall.ENOSPC })
+	if e, ok := errors.AsType[*workdir.DiskFullError](err); !ok || e.Crowded || syscall.Kill(pid, 0) == nil {
 		t.Errorf("%#v, or process %d still runs", err, pid)
 	}
 }

@@ -89,7 +89,7 @@ func (f *fields) checkSharing(r *receiver) *outcome.Failure {
 	for _, name := range slices.Sorted(maps.Keys(r.binding.Types)) {
 		for _, other := range f.unitOf(name) {
 			if r.binding.Types[other] == "" {
-				const text = "the field %s shares memory with the variable %s, which is no field: set %[2]s to a copy or to nil in a cell"
+				const text = "the field %s shares memory with the variable %s, which is not a field: set %[2]s to a copy or to nil in a cell"
 				return &outcome.Failure{Kind: outcome.Conflict, Message: fmt.Sprintf(text, name, other), Permanent: true}
 			}
 		}
@@ -168,7 +168,7 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 		c.attempt.Unload(slow.Changed, key)
 		parts, size = large.Chunks(), large.Size()
 		if c.measures { // the process cannot ask while it receives, and announces the end of its loading
-			if err := c.setRoom(c.maxRoom()); err != nil {
+			if err := c.setSupplement(c.maxSupplement()); err != nil {
 				return nil, nil, err
 			}
 		}

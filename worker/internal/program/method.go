@@ -151,7 +151,7 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		r := wire.NewReader(body)
 		w := changes.ReadWhole(r)
 		w.Namespace = "" // a method has only its own
-		c.attempt.NoteWhole(w)
+		c.attempt.RecordWhole(w)
 		return r.Err()
 	case t == protocol.FrameSend:
 		id, err := c.send(body)

@@ -175,8 +175,8 @@ func (x *execution) takeShared() (p *process) {
 	return p
 }
 
-// noteCost notes the processor time of an exchange. That of a new process includes its start, so it tells nothing.
-func (x *execution) noteCost(cpu time.Duration) {
+// recordCost records the processor time of an exchange. That of a new process includes its start, so it tells nothing.
+func (x *execution) recordCost(cpu time.Duration) {
 	p := x.process
 	hasLoaded := x.method != nil && p.receiver.namespace == nil
 	if hasLoaded && p.requests > 1 {
@@ -184,8 +184,8 @@ func (x *execution) noteCost(cpu time.Duration) {
 	}
 }
 
-// noteHeld notes the memory that a process has measured between two phases.
-func (c *exchange) noteHeld(held int64) {
+// recordHeld records the memory that a process has measured between two phases.
+func (c *exchange) recordHeld(held int64) {
 	c.outgrown = c.outgrown || held > max(c.heldBytes, c.memory/heldPart)
 	c.heldBytes = held
 }
@@ -201,7 +201,7 @@ func (x *execution) share(p *process) {
 		return
 	}
 	if p.outgrown {
-		wanted := x.memory / heldPart / 2 // leaves room to grow
+		wanted := x.memory / heldPart / 2 // leaves space to grow
 		x.objects.evict(p, int(int64(p.objectCount)*wanted/max(p.heldBytes, wanted, 1)))
 	}
 	p.identity, p.receiver, p.outgrown = x.sharedIdentity(), nil, false

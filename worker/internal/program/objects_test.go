@@ -184,7 +184,7 @@ func TestFailureIsChargedOnlyToItsCall(t *testing.T) {
 }
 
 // The caches of all objects together need twice the memory of a call.
-func TestCachesOfOtherObjectsMakeRoom(t *testing.T) {
+func TestCachesOfOtherObjectsAreEvicted(t *testing.T) {
 	const count = 64
 	d := use(t, boxes).deploy(tasks.Deployment{Memory: 256 << 20})
 	process := d.place("0", "Box.Cache", 8).Process

@@ -85,7 +85,7 @@ func (e *Executor) putIdle(p *process) {
 	surplus := e.surplus(p)
 	e.dropIdle(func(p *process) bool { return e.Closing() || p == surplus })
 	e.limitIdle()
-	e.limitRooms()
+	e.limitSupplements()
 	e.freeBookedMemory()
 }
 
@@ -108,7 +108,7 @@ func (e *Executor) surplus(newest *process) *process {
 	return nil
 }
 
-// hasExpired reports whether a process has waited too long, does not rest, or has a namespace that is gone or has shrunk.
+// hasExpired reports whether a process has waited too long, does not stay idle, or has a namespace that is gone or has shrunk.
 func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
 	switch {
@@ -118,7 +118,7 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 		return waited > IdleTime || used > idleCPU
 	}
 	ns := p.receiver.namespace
-	vacated := ns.Items == nil || p.isOversized(subprocess.MaxRoom(ns.ItemBytes, e.cfg.Limits.RoomBytes))
+	vacated := ns.Items == nil || p.isOversized(subprocess.MaxSupplement(ns.ItemBytes, e.cfg.Limits.SupplementBytes))
 	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || vacated
 }
 

@@ -56,7 +56,7 @@ func (e *Executor) probe() {
 	}
 	for _, c := range calls {
 		if c.asleep && c.call.process == c.process {
-			c.noteWait()
+			c.markWaiting()
 			e.probes.pause = shortestPause
 		}
 	}
@@ -85,8 +85,8 @@ func (e *Executor) callsToProbe() (calls []probed, starts bool) {
 	return calls, starts
 }
 
-// noteWait lets a running call count as waiting. The caller must hold the lock.
-func (c probed) noteWait() {
+// markWaiting lets a running call count as waiting. The caller must hold the lock.
+func (c probed) markWaiting() {
 	x, s := c.call, c.call.use.slots
 	x.use.waits, x.use.cpu = true, c.cpu
 	s.computing--

@@ -28,13 +28,13 @@ const subject = "program"
 // process is a running program with its folder. One goroutine at a time uses it; the others only interrupt its link
 // and measure its child.
 type process struct {
-	identity   identity
-	executable *workdir.Cached
-	folder     *workdir.Folder
-	receiver   *receiver // nil unless it calls methods, and while a shared process waits
-	room       int64     // see room.go
-	widestRoom int64     // the most room that it could have used so far
-	measures   bool      // it has announced a phase
+	identity         identity
+	executable       *workdir.Cached
+	folder           *workdir.Folder
+	receiver         *receiver // nil unless it calls methods, and while a shared process waits
+	supplement       int64     // see supplement.go
+	widestSupplement int64     // the largest supplement that it could have used so far
+	measures         bool      // it has announced a phase
 	sharing
 
 	witness *sandbox.Witness // older than child
@@ -60,7 +60,7 @@ type process struct {
 
 	// The worker watches the folder whenever it does not use it itself, also between tasks.
 	fileBytes   int64                 // as in Config
-	isOneOfMany bool                  // it calls methods, and can have no child that writes while it rests
+	isOneOfMany bool                  // it calls methods, and can have no child that writes while it is idle
 	stopWatch   func()                // nil while it does not
 	hiddenAt    time.Time             // when watch has last measured the deleted files
 	exceeded    atomic.Pointer[error] // the program has written too much, and was killed
@@ -95,7 +95,7 @@ func (x *execution) start(p *process) (err error) {
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
 		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
-			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestRoom))},
+			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestSupplement))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
@@ -103,7 +103,7 @@ func (x *execution) start(p *process) (err error) {
 		FileBytes: x.cfg.FileBytes,
 		OneOfMany: p.isOneOfMany,
 		Plain:     x.cfg.Plain != nil,
-		Limits:    x.sandboxLimits(p, p.widestRoom),
+		Limits:    x.sandboxLimits(p, p.widestSupplement),
 	})
 	if err := pipes.Started(err); err != nil {
 		return err
@@ -178,8 +178,8 @@ func (p *process) ownFolder() *workdir.Folder {
 	return p.folder
 }
 
-// rest prepares a process for the pool. It reports whether the process can be used again.
-func (p *process) rest() bool {
+// prepareForPool prepares a process for the pool. It reports whether the process can be used again.
+func (p *process) prepareForPool() bool {
 	if p.death != nil || !p.tidy && p.ownFolder().Clean() != nil {
 		return false
 	}

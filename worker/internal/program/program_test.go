@@ -91,13 +91,13 @@ func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 func TestProcessThatComputesInThePoolEnds(t *testing.T) {
 	u := use(t, sample)
 	own := map[string][]byte{"computes": nil}
-	resting := u.process(tasks.Task{})
+	idle := u.process(tasks.Task{})
 	first := u.process(tasks.Task{Files: own})
 	u.must(u.run(tasks.Task{Call: "Conceal", Files: own, Inputs: encode(response(2, one))}).Err())
 	for syscall.Kill(pidOf(first), 0) == nil {
 		time.Sleep(time.Millisecond)
 	}
-	if u.process(tasks.Task{}) != resting {
+	if u.process(tasks.Task{}) != idle {
 		t.Error("the process has lived as long as one that rests")
 	}
 }

@@ -106,8 +106,8 @@ func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted, peak: s.peaks[method]}}
 }
 
-// spareRoom returns the number of processes and the memory that the calls in the slots of all deployments leave.
-func (e *Executor) spareRoom() (processes int, bytes int64) {
+// spareCapacity returns the number of processes and the memory that the calls in the slots of all deployments leave.
+func (e *Executor) spareCapacity() (processes int, bytes int64) {
 	var calls int
 	var used int64
 	for _, s := range e.own {
@@ -116,13 +116,13 @@ func (e *Executor) spareRoom() (processes int, bytes int64) {
 			used += x.use.bytes()
 		}
 	}
-	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.RoomBytes, used)/memoryPart - used
+	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, used)/memoryPart - used
 }
 
 // holdsAnother reports whether the worker has the memory and the files for one more call of a method.
 // Otherwise it records the shortage.
 func (e *Executor) holdsAnother(name, method string, s *ownSlots) bool {
-	processes, bytes := e.spareRoom()
+	processes, bytes := e.spareCapacity()
 	lacksMemory := bytes < s.peaks[method].callBytes()
 	if !lacksMemory && processes > 0 {
 		return true
@@ -170,7 +170,7 @@ func (x *execution) leaveSlot() {
 // trimIdle ends the processes from the slots of deployments that have waited longest, until the others fit beside the calls.
 // The newest one stays, like the process of an ordinary slot.
 func (e *Executor) trimIdle() {
-	processes, bytes := e.spareRoom()
+	processes, bytes := e.spareCapacity()
 	left := 0
 	for _, p := range e.idle {
 		if p.inOwnSlot {
@@ -221,7 +221,7 @@ func (s *ownSlots) agePeaks() {
 	}
 }
 
-// review notes the last sample of a call. A call that has woken up counts as computing again.
+// review records the last sample of a call. A call that has woken up counts as computing again.
 func (x *execution) review() {
 	const awakeCPU = 2 * time.Millisecond
 	p, s := x.process, x.use.slots

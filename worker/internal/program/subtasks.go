@@ -181,7 +181,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 	}
 	request.Id = accepted.ID
 	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, input), total
-	return request.Id, x.noteEnvelope(request, envelope)
+	return request.Id, x.recordEnvelope(request, envelope)
 }
 
 // addProgram makes a subtask a call of the attempt's program, with the same shared files and grants.

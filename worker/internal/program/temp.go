@@ -18,8 +18,8 @@ const tempNotice = "the program starts again after a call that leaves files in T
 const hiddenTempNotice = "warning: an earlier release has built this program, and its calls miss a cache that an earlier call has put into os.TempDir(). " +
 	"If it has such a cache, start a new job or replace the schedule with this version"
 
-// noteTemp handles protocol.FrameTemp.
-func (c *exchange) noteTemp(body []byte) error {
+// handleTemp handles protocol.FrameTemp.
+func (c *exchange) handleTemp(body []byte) error {
 	switch {
 	case bytes.Equal(body, []byte{protocol.TempHidden}):
 		c.hidesTemp = true

@@ -37,8 +37,8 @@ func describeTies(m *protocol.Method, in *api.Assign) {
 	m.RepliesTo = protocol.RequestEnd{Request: end.GetRequest(), Error: end.GetError(), Unanswered: end.GetUnanswered()}
 }
 
-// noteEnvelope records the envelope of a subtask that has been accepted.
-func (x *execution) noteEnvelope(m *api.Submit, e protocol.Envelope) error {
+// recordEnvelope records the envelope of a subtask that has been accepted.
+func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
 	s := &x.subtasks
 	if e.Misfit != "" {
 		s.misfits = append(s.misfits, &api.Misfit{Namespace: m.Namespace, Reason: text.Clip(text.Valid(e.Misfit), maxMisfit)})

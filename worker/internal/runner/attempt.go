@@ -28,7 +28,7 @@ type Attempt struct {
 	Ran            bool             // its code has begun
 	Witness        *sandbox.Witness // that of its last process; can be nil
 
-	slow      []*api.SlowStep // see NoteWhole
+	slow      []*api.SlowStep // see RecordWhole
 	base      *Base
 	execution attempts.Execution
 

@@ -36,7 +36,7 @@ type Base struct {
 	kind       kinds.Name
 	goroutines sync.WaitGroup
 	doubts     doubts
-	nodes      credential.NodeNotes
+	nodes      credential.NodeMemos
 
 	witnessMu sync.Mutex
 	witness   *sandbox.Witness // nil before the first use

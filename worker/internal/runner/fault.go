@@ -21,8 +21,8 @@ import (
 //	fault                                                   before the code runs  afterwards
 //	a signal to all processes                               passing               passing
 //	no processes, memory or descriptors                     passing               doubtful
-//	no room or memory, while other attempts hold it         passing               doubtful
-//	no room otherwise; a disk that refuses writes; Lasting  lasting               lasting
+//	no space or memory, while other attempts hold it        passing               doubtful
+//	no space otherwise; a disk refuses writes; Lasting      lasting               lasting
 //	values that do not fit into the worker's own process    doubtful              doubtful
 //	all others, such as a vanished folder or a late mount   doubtful              doubtful
 //
@@ -79,8 +79,8 @@ func isElsewhere(err error) bool {
 // IsFault reports whether the worker is at fault for an error, although Blame may return a failure for it.
 func IsFault(err error) bool {
 	_, known := errors.AsType[courseError](err)
-	_, noRoom := errors.AsType[*workdir.RoomError](err)
-	return known || noRoom || headroom.IsRefusal(err) || Blame(err) == nil
+	_, isFull := errors.AsType[*workdir.DiskFullError](err)
+	return known || isFull || headroom.IsRefusal(err) || Blame(err) == nil
 }
 
 var (
@@ -94,14 +94,14 @@ func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortages, er
 // courseOf returns the course of a fault before the code runs.
 func courseOf(err error) course {
 	known, isKnown := errors.AsType[courseError](err)
-	room, noRoom := errors.AsType[*workdir.RoomError](err)
+	full, isFull := errors.AsType[*workdir.DiskFullError](err)
 	errno, _ := errors.AsType[syscall.Errno](err)
 	switch {
 	case isKnown:
 		return known.course
-	case noRoom && room.Crowded, IsShortage(errno), errors.Is(err, os.ErrDeadlineExceeded):
+	case isFull && full.Crowded, IsShortage(errno), errors.Is(err, os.ErrDeadlineExceeded):
 		return passing
-	case noRoom, slices.Contains(refusals, errno):
+	case isFull, slices.Contains(refusals, errno):
 		return lasting
 	}
 	return doubtful
@@ -167,8 +167,8 @@ func (r *Attempt) unfitFailure(err error) *outcome.Failure {
 	}
 	cause, remedy := advice.Split(err)
 	f := &outcome.Failure{Kind: outcome.Internal, Message: r.failedStep() + where + ": " + cause, Advice: remedy}
-	switch _, noRoom := errors.AsType[*workdir.RoomError](err); {
-	case noRoom:
+	switch _, isFull := errors.AsType[*workdir.DiskFullError](err); {
+	case isFull:
 		f.Kind, f.Advice = outcome.Limit, "free space there, or give the worker a larger --work-dir"
 	case errors.Is(err, workdir.ErrVanished):
 		f.Advice = "keep cleaners away from the worker's --work-dir, or choose another one"

@@ -18,17 +18,17 @@ import (
 
 // The methods of this file use the folder of an attempt. They look for faults of the worker only if the leader can learn of them.
 
-// WithRoom is like workdir.Dir.WithRoom.
-func (r *Attempt) WithRoom(ctx context.Context, dir *workdir.Dir, own *workdir.Folder, step func() error) error {
+// WithSpace is like workdir.Dir.WithSpace.
+func (r *Attempt) WithSpace(ctx context.Context, dir *workdir.Dir, own *workdir.Folder, step func() error) error {
 	if !r.Assign.MayBlameWorker {
 		return step()
 	}
-	return dir.WithRoom(ctx, own, step)
+	return dir.WithSpace(ctx, own, step)
 }
 
 // TakeFolder returns a prepared folder. The caller must release it.
 func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Contents) (folder *workdir.Folder, err error) {
-	err = r.WithRoom(ctx, dir, nil, func() error {
+	err = r.WithSpace(ctx, dir, nil, func() error {
 		f, err := dir.Take(c.Shared)
 		if err != nil {
 			return err
@@ -45,7 +45,7 @@ func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Co
 
 // MakeHome is like the method of a folder from TakeFolder.
 func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Folder) (path string, err error) {
-	err = r.WithRoom(ctx, dir, f, func() (err error) {
+	err = r.WithSpace(ctx, dir, f, func() (err error) {
 		path, err = f.MakeHome()
 		return err
 	})
@@ -57,7 +57,7 @@ func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Fol
 
 // PrepareAgain prepares a folder from TakeFolder for another call.
 func (r *Attempt) PrepareAgain(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, c workdir.Contents) error {
-	return r.WithRoom(ctx, dir, f, func() error { return r.prepare(ctx, f, c) })
+	return r.WithSpace(ctx, dir, f, func() error { return r.prepare(ctx, f, c) })
 }
 
 func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Contents) error {
@@ -98,11 +98,11 @@ func (r *Attempt) collection() workdir.Collection {
 // Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.
 func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) error {
 	if r.Assign.MayBlameWorker {
-		if err := f.CheckRoom(); err != nil { // much code ignores the errors of its writes
+		if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
 			return err
 		}
 	}
-	if err := r.WithRoom(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) }); err != nil {
+	if err := r.WithSpace(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) }); err != nil {
 		return r.CheckFolder(f, err)
 	}
 	err := r.CheckFolder(f, nil)
@@ -120,7 +120,7 @@ func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdi
 	if !final || !r.Work.KeepFailedFiles {
 		return
 	}
-	err := r.WithRoom(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) })
+	err := r.WithSpace(ctx, dir, f, func() error { return f.Collect(ctx, report, r.collection()) })
 	if e := report.Outcome.GetError(); err != nil && e != nil {
 		e.Message += "\n    the files of this run are lost: " + text.Clip(text.Valid(err.Error()), outcome.MaxCause)
 	}

@@ -12,14 +12,14 @@ import (
 // maxStepText limits each text of a slow step in bytes, because the worker does not trust the process.
 const maxStepText = 256
 
-// NoteWhole adds a record of the attempt's process to the report, with the cause that the worker knows. It must be called
+// RecordWhole adds a record of the attempt's process to the report, with the cause that the worker knows. It must be called
 // without the lock.
-func (r *Attempt) NoteWhole(w changes.Whole) {
+func (r *Attempt) RecordWhole(w changes.Whole) {
 	if w.Namespace == "" {
 		w.Namespace = r.Assign.Namespace
 	}
 	if w.Cause == changes.Decoded {
-		w.Cause = r.noteLoad(w)
+		w.Cause = r.recordLoad(w)
 	}
 	if w.Namespace == "" || len(r.slow) >= changes.MaxWholes {
 		return
@@ -29,8 +29,8 @@ func (r *Attempt) NoteWhole(w changes.Whole) {
 	r.slow = append(r.slow, step)
 }
 
-// noteLoad tells the namespace that a variable was loaded, and returns the cause.
-func (r *Attempt) noteLoad(w changes.Whole) changes.Cause {
+// recordLoad tells the namespace that a variable was loaded, and returns the cause.
+func (r *Attempt) recordLoad(w changes.Whole) changes.Cause {
 	if r.Namespace == nil {
 		return slow.Transaction
 	}

@@ -100,16 +100,16 @@ func (m *Meter) Resident() int64 { return m.floor + m.unread }
 // Remains returns the bytes that ended attempts have mapped.
 func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
 
-// NoteRemains adds what the present attempt has mapped so far to Remains.
-func (m *Meter) NoteRemains() { m.mapped = m.Size().Mapped }
+// RecordRemains adds what the present attempt has mapped so far to Remains.
+func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
 
 // SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
 // its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
-func (m *Meter) SizeLimit(asked, usual, room, kernel int64) Size {
+func (m *Meter) SizeLimit(asked, usual, supplement, kernel int64) Size {
 	if asked > 0 {
-		return Size{m.Fresh.Resident + asked + Slack(asked) + room, kernel}
+		return Size{m.Fresh.Resident + asked + Slack(asked) + supplement, kernel}
 	}
-	return Size{m.Fresh.Resident + usual + room, m.Fresh.Mapped + kernel}
+	return Size{m.Fresh.Resident + usual + supplement, m.Fresh.Mapped + kernel}
 }
 
 // Tolerate raises the first limit of an attempt above the garbage that the child has not returned yet.
@@ -132,7 +132,7 @@ func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 	return size, exceeded
 }
 
-// CheckPeak notes whether a busy child has been beyond a limit. A higher limit for Measure then does not hide that.
+// CheckPeak records whether a busy child has been beyond a limit. A higher limit for Measure then does not hide that.
 func (m *Meter) CheckPeak(limit Size) {
 	if m.reader.Status().Peak > max(limit.Resident, m.Resident()) {
 		m.exceeded.Store(true)
@@ -152,7 +152,7 @@ func (m *Meter) Suits(memory, explained int64) bool {
 // has added more than growth to that amount.
 func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
 
-// Measure returns the usage of the attempt that has just ended in the child, and notes whether it has exceeded its limit.
+// Measure returns the usage of the attempt that has just ended in the child, and records whether it has exceeded its limit.
 // d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
 // The limit is zero if the attempt has ended before it reached the child.
 func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {

@@ -26,7 +26,7 @@ func pipes(t *testing.T) (r, w *pipe) {
 	return r, w
 }
 
-// TestPipe checks that reads wait for data and writes wait for room, and that reading ends
+// TestPipe checks that reads wait for data and writes wait for space, and that reading ends
 // when the other end is closed.
 func TestPipe(t *testing.T) {
 	r, w := pipes(t)

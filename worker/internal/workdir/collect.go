@@ -158,7 +158,7 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		"create only regular files and folders, and put other things into $TMPDIR")
 }
 
-// add notes a file.
+// add records a file.
 func (c *collector) add(o output) {
 	if c.counted == nil {
 		c.found = append(c.found, o)

@@ -66,12 +66,12 @@ func TestMarkIsAsOldAsTheFiles(t *testing.T) {
 	}
 }
 
-func TestNoRoomPassesOnlyWhileOthersHoldSpace(t *testing.T) {
+func TestFullDiskPassesOnlyWhileOthersHoldSpace(t *testing.T) {
 	r := newRig(t, Config{})
 	expect := func(own *Folder, crowded bool) {
 		t.Helper()
-		err := r.WithRoom(t.Context(), own, func() error { return fmt.Errorf("write: %w", unix.ENOSPC) })
-		if e, ok := errors.AsType[*RoomError](err); !ok || e.Crowded != crowded {
+		err := r.WithSpace(t.Context(), own, func() error { return fmt.Errorf("write: %w", unix.ENOSPC) })
+		if e, ok := errors.AsType[*DiskFullError](err); !ok || e.Crowded != crowded {
 			t.Errorf("%#v, want crowded: %t", err, crowded)
 		}
 	}
@@ -89,14 +89,14 @@ func TestNoRoomPassesOnlyWhileOthersHoldSpace(t *testing.T) {
 	f.Remove()
 	expect(nil, true)
 	report.Release()
-	must(t, r.spoolRoom[attempts.Small].Acquire(t.Context(), spoolBytes[attempts.Small]))
+	must(t, r.spoolSpace[attempts.Small].Acquire(t.Context(), spoolBytes[attempts.Small]))
 	expect(nil, false)
 }
 
 func TestUnusedFilesGiveWay(t *testing.T) {
 	r := newRig(t, Config{})
 	r.prepared(Contents{Shared: r.bundle(tree{"s": "shared"})}).Release()
-	must(t, r.WithRoom(t.Context(), nil, func() error {
+	must(t, r.WithSpace(t.Context(), nil, func() error {
 		if left, _ := filepath.Glob(r.cfg.Path + "/*/*"); len(left) > 0 {
 			return unix.EDQUOT
 		}
@@ -108,10 +108,10 @@ func TestFullDiskIsFoundByWriting(t *testing.T) {
 	r := newRig(t, Config{})
 	f := r.prepared(Contents{})
 	r.space = func(string) (space, error) { return space{0, 1 << 40}, nil }
-	must(t, f.CheckRoom()) // as for root, or on a file system without figures
+	must(t, f.CheckSpace()) // as for root, or on a file system without figures
 	r.writeProbe = func(string) error { return unix.ENOSPC }
-	for _, err := range []error{f.CheckRoom(), r.WithRoom(t.Context(), f, func() error { return nil })} {
-		if e, ok := errors.AsType[*RoomError](err); !ok || e.Crowded {
+	for _, err := range []error{f.CheckSpace(), r.WithSpace(t.Context(), f, func() error { return nil })} {
+		if e, ok := errors.AsType[*DiskFullError](err); !ok || e.Crowded {
 			t.Errorf("%#v", err)
 		}
 	}

@@ -205,7 +205,7 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 	if got := outputs(t, report); !maps.Equal(got, want) {
 		t.Errorf("%.20q, want %.20q", got, want)
 	}
-	must(t, r.spoolRoom[attempts.Small].Acquire(t.Context(), spoolBytes[attempts.Small]))
+	must(t, r.spoolSpace[attempts.Small].Acquire(t.Context(), spoolBytes[attempts.Small]))
 }
 
 func TestCreatedFindsOnlyRegularFiles(t *testing.T) {

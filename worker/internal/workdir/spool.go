@@ -15,8 +15,8 @@ import (
 	"farm/internal/run/agent/attempts"
 )
 
-// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room. A larger
-// bundle takes all the room.
+// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for space. A larger
+// bundle takes all the space.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSmallSize}
 
 // linkedBytes is the size from which a spool links to a file instead of copying it.
@@ -133,15 +133,15 @@ func (s *spool) remove() {
 func (c *collector) spool(r *attempts.Report) error {
 	size := c.index.Size()
 	lane := attempts.LaneOf(size)
-	room := c.dir.spoolRoom[lane]
+	space := c.dir.spoolSpace[lane]
 	// Each bundle counts with a minimum, which limits the open files.
 	weight := max(min(size, spoolBytes[lane]), spoolBytes[lane]/int64(openfiles.Bundles*c.dir.cfg.Slots))
-	if err := room.Acquire(c.ctx, weight); err != nil {
+	if err := space.Acquire(c.ctx, weight); err != nil {
 		return err
 	}
 	file, err := os.OpenFile(c.dir.newPath(), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		room.Release(weight)
+		space.Release(weight)
 		return err
 	}
 	s := &spool{file: file}
@@ -149,7 +149,7 @@ func (c *collector) spool(r *attempts.Report) error {
 	free := func() {
 		s.remove()
 		c.dir.spools.Add(-1)
-		room.Release(weight)
+		space.Release(weight)
 	}
 	if err := cmp.Or(os.Remove(file.Name()), c.fill(s)); err != nil {
 		free()

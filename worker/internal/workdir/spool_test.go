@@ -15,8 +15,8 @@ import (
 
 // awaitSpools returns when all spools of a lane are removed.
 func (r *rig) awaitSpools(lane attempts.Lane) {
-	must(r.t, r.spoolRoom[lane].Acquire(r.t.Context(), spoolBytes[lane]))
-	r.spoolRoom[lane].Release(spoolBytes[lane])
+	must(r.t, r.spoolSpace[lane].Acquire(r.t.Context(), spoolBytes[lane]))
+	r.spoolSpace[lane].Release(spoolBytes[lane])
 }
 
 func TestSpoolHasTheBundleWithoutCopiesOfLargeFiles(t *testing.T) {

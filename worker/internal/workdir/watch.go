@@ -32,9 +32,9 @@ const (
 // Times of Watch.
 const (
 	watchInterval = 100 * time.Millisecond
-	// restFactor times the duration of a measurement passes before the next one, unless the free space
+	// pauseFactor times the duration of a measurement passes before the next one, unless the free space
 	// suggests a problem.
-	restFactor = 200
+	pauseFactor = 200
 )
 
 // space describes a file system, in bytes.
@@ -54,7 +54,7 @@ func (d *Dir) exceeds(bytes int64) bool {
 }
 
 // Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
-// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. A *RoomError wraps that of a full disk.
+// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. A *DiskFullError wraps that of a full disk.
 // Watch also passes on an error of Verify. hidden can be nil. It returns
 // the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
 // progress. Until then the caller must not use the Folder, except for Collect, Restore and CountHome.
@@ -162,14 +162,14 @@ func (w *watch) check(now time.Time) error {
 	if w.used, err = w.measure(); err != nil {
 		return err
 	}
-	w.free, w.next = disk.free, now.Add(restFactor*time.Since(now))
+	w.free, w.next = disk.free, now.Add(pauseFactor*time.Since(now))
 	switch largest := d.recordUse(w.Folder, w.used); {
 	case d.exceeds(w.used):
 		return taskErrorf("the task has written more than %d MiB into its folder, which is the limit of this worker (--folder-size)", d.cfg.FolderBytes>>20)
 	case disk.low() && largest && w.used >= blameBytes && w.used > before:
 		full := advisedError(fmt.Errorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left", w.used>>20, disk.free>>20),
 			"write less, or give the worker a larger --work-dir")
-		return &RoomError{full, d.crowded(w.Folder)}
+		return &DiskFullError{full, d.crowded(w.Folder)}
 	}
 	return nil
 }

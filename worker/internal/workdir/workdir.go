@@ -83,10 +83,10 @@ type Dir struct {
 	names   atomic.Int64 // the last number that is a name there
 	// volatile is true if the file system does not record writes to a mapped file in the file's times.
 	volatile   bool
-	spoolRoom  [attempts.Lanes]*semaphore.Weighted
+	spoolSpace [attempts.Lanes]*semaphore.Weighted
 	spools     atomic.Int64        // bundles that wait on the disk for their uploads
 	freeIdle   func()              // see OnFull; can be nil
-	writers    *semaphore.Weighted // see WithRoom
+	writers    *semaphore.Weighted // see WithSpace
 	space      func(path string) (space, error)
 	lastSpace  sharedSpace
 	writeProbe func(path string) error
@@ -108,7 +108,7 @@ func Open(cfg Config) (*Dir, error) {
 	d := &Dir{cfg: cfg, space: spaceOf, closed: make(chan struct{}), users: map[*Folder]int64{}}
 	d.taken, d.writers, d.writeProbe = map[*Folder]bool{}, semaphore.NewWeighted(allWriters), writeProbe
 	for lane, bytes := range spoolBytes {
-		d.spoolRoom[lane] = semaphore.NewWeighted(bytes)
+		d.spoolSpace[lane] = semaphore.NewWeighted(bytes)
 	}
 	if err := d.open(); err != nil {
 		if d.lock != nil {

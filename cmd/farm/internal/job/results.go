@@ -159,7 +159,7 @@ func (a *actions) outputOf(path string) (records.Output, error) {
 	return o, nil
 }
 
-// count notes whether a result is empty.
+// count records whether a result is empty.
 func (r *resultFile) count(value json.RawMessage) {
 	switch string(value) {
 	case "{}":

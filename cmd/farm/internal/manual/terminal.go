@@ -12,7 +12,7 @@ import (
 const (
 	defaultWidth  = 80  // of a pipe or file
 	maxWidth      = 100 // longer lines are hard to read
-	minAboutWidth = 30  // with less room, an explanation goes below its name
+	minAboutWidth = 30  // with less space, an explanation goes below its name
 )
 
 // screenLines is the number of lines that -h should not exceed, at defaultWidth.
@@ -92,11 +92,11 @@ func (t *terminal) wrap(first, further, mark string, words []string) {
 	}
 	line := first + words[0]
 	for i := 1; i < len(words); i++ {
-		room := t.width
+		width := t.width
 		if i < len(words)-1 {
-			room -= len(mark)
+			width -= len(mark)
 		}
-		if longer := line + " " + words[i]; console.Columns(longer) <= room {
+		if longer := line + " " + words[i]; console.Columns(longer) <= width {
 			line = longer
 			continue
 		}

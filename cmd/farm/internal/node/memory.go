@@ -71,7 +71,7 @@ func limitHeap(ctx context.Context, m offer.Machine) {
 }
 
 // mappedHeapLimit is heapLimit under ulimit -d, which also counts memory that Go does not manage: the variables of the
-// program, and with cgo a stack of usually 8 MiB for each thread. On a small node these would take all room for the gaps.
+// program, and with cgo a stack of usually 8 MiB for each thread. On a small node these would take all space for the gaps.
 func mappedHeapLimit(m offer.Machine) int64 {
 	available := m.Memory - (mappedBytes() - runtimeBytes("total"))
 	return max(min(heapLimit(m), available/4*3), leastHeapLimit)

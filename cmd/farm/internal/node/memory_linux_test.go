@@ -36,7 +36,7 @@ func TestBlocksFitBelowTheUlimit(t *testing.T) {
 	}
 }
 
-// The stacks of new threads count for ulimit -d, so the heap must make room for them.
+// The stacks of new threads count for ulimit -d, so the heap must make space for them.
 func TestHeapLimitFollowsOtherMappings(t *testing.T) {
 	const memory, stacks = 4 << 30, 2 << 30
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))

@@ -11,7 +11,7 @@ import (
 	"farm/replica"
 )
 
-func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
+func TestDefaultHTTPLeavesPortsForOtherNodes(t *testing.T) {
 	const free = "127.0.0.1:0"
 	for _, c := range []struct{ http, listen, join, want string }{
 		{want: defaultHTTP},

@@ -80,7 +80,7 @@ func (o *stepOptions) isStep(selection string) bool {
 // completion returns the command that completes a step.
 func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
 	words := []string{"farm", o.verb, "--id", report.ID}
-	if resume := view.StepRest(report); resume != "" {
+	if resume := view.StepResumeValue(report); resume != "" {
 		words = append(words, "--resume", resume)
 	}
 	words = append(words, o.kept...)
@@ -171,7 +171,7 @@ func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.Vie
 	for _, line := range view.FailedMessages(report.Messages.Failed) {
 		s.io.Message("%s", line)
 	}
-	s.io.Message("%s", view.StepEffects(report))
+	s.io.Message("%s", view.StepOutcome(report))
 	if slices.ContainsFunc(s.failed, view.IsIDConflict) {
 		return
 	}

@@ -195,7 +195,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	h, err := a.submitTask(awaited.Context(ctx), conn, t)
 	duplicate := err == nil && h.Duplicate
 	if duplicate {
-		err = view.CheckKeyHolder(ctx, h, &t)
+		err = view.CheckKeyOwner(ctx, h, &t)
 	}
 	if err == nil {
 		a.reportDuplicate(h, t.Call)

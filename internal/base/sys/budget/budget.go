@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// The reasons why a wait has ended without room.
+// The reasons why a wait has ended without credit.
 var (
 	ErrShareUsed = errors.New("other requests of this token use its share")
 	ErrUsed      = errors.New("other requests use the budget")
@@ -72,7 +72,7 @@ func (b *Budget[K]) Take(ctx context.Context, caller K, amount int64) (release f
 	return b.releaser(caller, s, amount), nil
 }
 
-// TryTake is Take without the wait. It returns nil if there is no room.
+// TryTake is Take without the wait. It returns nil if there is no credit.
 func (b *Budget[K]) TryTake(caller K, amount int64) (release func()) {
 	s := b.Open(caller)
 	if !s.TryTake(amount) {
@@ -101,7 +101,7 @@ func (s *Share) take(ctx context.Context, amount int64) error {
 	return nil
 }
 
-// TryTake takes an amount if there is room for it now.
+// TryTake takes an amount if there is credit for it now.
 func (s *Share) TryTake(amount int64) bool {
 	amount = min(amount, s.size)
 	if !s.own.TryAcquire(amount) {

@@ -47,8 +47,8 @@ func (g *Gauge) advance(stat string) bool {
 		return false
 	}
 	worked := user + nice + system + hard + soft - g.working
-	rested := idle + waiting - g.idle
+	idled := idle + waiting - g.idle
 	g.working += worked
-	g.idle += rested
-	return 100*worked > busyPercent*(worked+rested)
+	g.idle += idled
+	return 100*worked > busyPercent*(worked+idled)
 }

@@ -46,7 +46,7 @@ func WriteFile(path string, content []byte) error {
 	return SyncFolder(filepath.Dir(path))
 }
 
-// Replace is WriteFile for caches and notes, and does not wait for the disk. Other processes read either the old or the
+// Replace is WriteFile for caches and memos, and does not wait for the disk. Other processes read either the old or the
 // new content, but a power failure can cut the file short.
 func Replace(path string, content []byte) error {
 	return replace(path, content, func(*os.File) error { return nil })

@@ -37,9 +37,9 @@ var Setting = fmt.Sprint("GOGC=", maxPercent)
 
 // AdjustEachCycle sets GOGC after each collection, based on the live heap. It costs nothing
 // between collections. A memory limit still applies: near it, Go collects earlier.
-func AdjustEachCycle(room uint64) {
+func AdjustEachCycle(garbageBytes uint64) {
 	debug.SetGCPercent(maxPercent)
-	f := &follower{sample: newSamples(), garbage: room, percent: maxPercent}
+	f := &follower{sample: newSamples(), garbage: garbageBytes, percent: maxPercent}
 	runtime.SetFinalizer(&cycle{f}, (*cycle).collected)
 }
 
@@ -82,11 +82,11 @@ func (c *cycle) collected() {
 // Adjust sets GOGC once a second, like AdjustEachCycle, until ctx ends. It also returns
 // memory to the system when the process has been idle for some seconds. It does nothing if
 // the environment sets GOGC or GOMEMLIMIT.
-func Adjust(ctx context.Context, room uint64) {
+func Adjust(ctx context.Context, garbageBytes uint64) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	t := controller{garbage: room}
+	t := controller{garbage: garbageBytes}
 	sample := newSamples()
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
@@ -114,10 +114,10 @@ func newSamples() []metrics.Sample {
 
 // newPercent returns the value of GOGC for a live heap of the given size. It returns 0 if
 // the current value is close enough.
-func newPercent(set int, room, live uint64) int {
+func newPercent(set int, garbageBytes, live uint64) int {
 	want := maxPercent
 	if live > 0 {
-		want = int(min(max(100*room/live, minPercent), maxPercent))
+		want = int(min(max(100*garbageBytes/live, minPercent), maxPercent))
 	}
 	if want != set && (want < set*9/10 || want > set*11/10 || want == minPercent) {
 		return want

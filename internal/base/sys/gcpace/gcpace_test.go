@@ -66,13 +66,13 @@ func TestDelayFirst(t *testing.T) {
 func TestFollow(t *testing.T) {
 	before := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(before)
-	const room = 48 << 20
-	AdjustEachCycle(room)
+	const garbageBytes = 48 << 20
+	AdjustEachCycle(garbageBytes)
 	if p := percent(); p != maxPercent {
 		t.Fatalf("%d%% at first", p)
 	}
 	func() {
-		large := make([]byte, 8*room)
+		large := make([]byte, 8*garbageBytes)
 		settles(t, minPercent)
 		runtime.KeepAlive(large)
 	}()

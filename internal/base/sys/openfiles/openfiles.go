@@ -1,5 +1,5 @@
 // Package openfiles divides the files that a node may open (ulimit -n) among their uses. A node ends
-// if it cannot open the next file of its log, so connections and processes must leave room for it.
+// if it cannot open the next file of its log, so connections and processes must leave descriptors for it.
 package openfiles
 
 // Least is the smallest limit with which a node works, not counting the segments of its log.
@@ -17,7 +17,7 @@ const (
 const (
 	// filesPerProcess counts the four pipes of a process for cells, its handle and its file in /proc.
 	filesPerProcess = 6
-	// leastOwn is the least room for the data folder, a growing log, and outgoing connections.
+	// leastOwn is the least number of descriptors for the data folder, a growing log, and outgoing connections.
 	leastOwn = 160
 	// leastFree is what the smallest limit leaves for clients and processes. They also get it beside
 	// a very long log, at the expense of the other ports, which are rarely full.
@@ -64,7 +64,7 @@ func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }
 
 // Relays returns the greatest number of connections that a node opens to the leader for workers. They are
-// part of the room for outgoing connections.
+// part of the descriptors for outgoing connections.
 func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 
 // Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms for each slot. Their

@@ -8,7 +8,7 @@ import "sync"
 const (
 	// MinBytes is the size from which borrowing is worthwhile.
 	MinBytes = 32 << 10
-	// blockBytes has room for the largest log entry.
+	// blockBytes has space for the largest log entry.
 	blockBytes = 4 << 20
 )
 

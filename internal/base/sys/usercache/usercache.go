@@ -33,7 +33,7 @@ func (f Folder) Read(key string) []byte {
 
 // Write replaces a file. Other processes read either the old or the new content.
 func (f Folder) Write(key string, data []byte) {
-	f.MakeRoom()
+	f.Prune()
 	path := f.Path(key)
 	if path == "" {
 		return
@@ -41,8 +41,8 @@ func (f Folder) Write(key string, data []byte) {
 	_ = durable.Replace(path, data) // a cache can lack any file
 }
 
-// MakeRoom creates the folder, and removes its oldest files until a further one fits.
-func (f Folder) MakeRoom() {
+// Prune creates the folder, and removes its oldest files until a further one fits.
+func (f Folder) Prune() {
 	dir := f.Path("")
 	_ = os.MkdirAll(dir, 0o700)
 	entries, _ := os.ReadDir(dir)

@@ -264,7 +264,7 @@ func (r *reader) mapKey(c *codec, v reflect.Value) bool {
 	return ok && err == nil
 }
 
-// firstElements is the number of elements for which a slice gets room at once.
+// firstElements is the number of elements for which a slice gets capacity at once.
 const firstElements = 4
 
 func (r *reader) list(elem *codec, v reflect.Value) bool {

@@ -38,9 +38,9 @@ func CheckFold(call, fold Function) (warning string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("the fold %s does not fit the results of %s: %w. Let %[2]s return one value, of the type of the fold's parameter", fold.Name, call.Name, err)
 	}
-	if len(c.effects) > 0 {
+	if len(c.distortions) > 0 {
 		warning = fmt.Sprintf("the results of %s reach the fold %s as JSON, so %s; "+
-			"to avoid this, let %[1]s return one value, of the type of the fold's parameter", call.Name, fold.Name, strings.Join(c.effects, ", and "))
+			"to avoid this, let %[1]s return one value, of the type of the fold's parameter", call.Name, fold.Name, strings.Join(c.distortions, ", and "))
 	}
 	return warning, nil
 }
@@ -51,10 +51,10 @@ type PartialError struct{ error }
 
 // comparison compares the types that write JSON with those that read it.
 type comparison struct {
-	seen    map[[2]types.Type]bool
-	effects []string // what JSON does to values that fit
-	unset   error    // about the first field of the fold that seems to be meant for the results, but stays zero
-	arrives bool     // the fold gets some value
+	seen        map[[2]types.Type]bool
+	distortions []string // what JSON does to values that fit
+	unset       error    // about the first field of the fold that seems to be meant for the results, but stays zero
+	arrives     bool     // the fold gets some value
 }
 
 func (c *comparison) leaveUnset(format string, args ...any) {
@@ -64,8 +64,8 @@ func (c *comparison) leaveUnset(format string, args ...any) {
 }
 
 func (c *comparison) warn(format string, args ...any) {
-	if effect := fmt.Sprintf(format, args...); !slices.Contains(c.effects, effect) {
-		c.effects = append(c.effects, effect)
+	if distortion := fmt.Sprintf(format, args...); !slices.Contains(c.distortions, distortion) {
+		c.distortions = append(c.distortions, distortion)
 	}
 }
 

@@ -89,7 +89,7 @@ func (d *drawing) barLabels() {
 
 // bars returns the bars of the series with index i. The bars of one label stand side by side.
 func (d *drawing) bars(i int) (p path) {
-	const filled = 0.8 // share of a label's room
+	const filled = 0.8 // share of a label's space
 	width := filled / float64(len(d.Series))
 	for at, y := range d.Series[i].Y {
 		if finite(y) {

@@ -260,7 +260,7 @@ func (d *drawing) axes() {
 	frame.add('M', d.x.from, d.y.to)
 	frame.add('L', d.x.from, d.y.from)
 	frame.add('L', d.x.to, d.y.from)
-	free := 0.0 // the left edge of the room for labels
+	free := 0.0 // the left edge of the space for labels
 	for _, t := range d.x.ticks {
 		x, half := d.x.pixel(t.value), textWidth(t.label)/2
 		frame.add('M', x, d.y.from)

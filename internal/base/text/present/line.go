@@ -15,8 +15,8 @@ const (
 // Line returns a value on one line of at most limit bytes, and a mark if the value was cut. Long lists
 // end with the number of omitted elements.
 func Line(v Value, limit int) string {
-	const roomForEnd = len(", … 1,000,000 more]")
-	w := lineWriter{limit: max(limit-roomForEnd, limit/2), floats: hasOnlyFloats(v.Type)}
+	const endBytes = len(", … 1,000,000 more]")
+	w := lineWriter{limit: max(limit-endBytes, limit/2), floats: hasOnlyFloats(v.Type)}
 	data, cut := v.forPeople()
 	if v.isTuple() && isList(data) {
 		w.members(data, !cut, 0, "()")
@@ -40,17 +40,17 @@ type lineWriter struct {
 }
 
 func (w *lineWriter) value(data []byte, whole bool, depth int) {
-	room := max(w.limit-w.Len(), 1)
+	remaining := max(w.limit-w.Len(), 1)
 	switch {
 	case isList(data):
 		w.members(data, whole, depth, "[]")
 	case isObject(data):
 		w.members(data, whole, depth, "{}")
 	case isString(data) && !w.floats:
-		w.WriteString(strconv.Quote(unquote(data, room)))
+		w.WriteString(strconv.Quote(unquote(data, remaining)))
 	default:
 		const numberBytes = 64 // a number is never cut to fit, because its exponent is at the end
-		w.WriteString(oneLine(unquote(data, max(room, numberBytes))))
+		w.WriteString(oneLine(unquote(data, max(remaining, numberBytes))))
 	}
 }
 

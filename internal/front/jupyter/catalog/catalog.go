@@ -48,11 +48,11 @@ type entry struct {
 	File   file   `json:"file"`
 	Kernel string `json:"kernel,omitempty"` // the last kernel, unless that was shut down
 	Copied bool   `json:"copied,omitempty"` // the notebook began as a copy of another one in its folder
-	Notes  Notes  `json:"notes,omitzero"`
+	Memos  Memos  `json:"notes,omitzero"`
 }
 
-// Notes are the facts that a notebook's later kernels need.
-type Notes struct {
+// Memos are the facts that a notebook's later kernels need.
+type Memos struct {
 	Chosen string `json:"chosen,omitempty"` // the namespace that %ns has last selected
 	Farm   string `json:"farm,omitempty"`   // the folder of the local farm that has the values
 	// BlankAt is set until the kernel has checked that the namespace does not belong to an earlier notebook

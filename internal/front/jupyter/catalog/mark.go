@@ -59,7 +59,7 @@ func (c *Catalog) isMarked(subject string) bool {
 	return false
 }
 
-// MarkUsed notes that an open notebook uses a namespace.
+// MarkUsed records that an open notebook uses a namespace.
 func (c *Catalog) MarkUsed(namespace string) (*Mark, error) {
 	return c.lock("namespace "+namespace, filelock.Wait, filelock.Shared)
 }
@@ -67,7 +67,7 @@ func (c *Catalog) MarkUsed(namespace string) (*Mark, error) {
 // IsUsed reports whether an open notebook uses a namespace. In doubt it reports true.
 func (c *Catalog) IsUsed(namespace string) bool { return c.isMarked("namespace " + namespace) }
 
-// markOpen notes that a kernel runs for an entry.
+// markOpen records that a kernel runs for an entry.
 func (c *Catalog) markOpen(e *entry) (*Mark, error) {
 	return c.lock("notebook "+e.Name, filelock.Wait, filelock.Shared)
 }

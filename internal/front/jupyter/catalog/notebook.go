@@ -71,7 +71,7 @@ func (c *Catalog) enter(x *index, f *file, naming Naming) *entry {
 	if x.named(e.Name) != nil {
 		e.Name = naming.random()
 	} else if f.isBlank() {
-		e.Notes.BlankAt = time.Unix(0, f.Modified)
+		e.Memos.BlankAt = time.Unix(0, f.Modified)
 	}
 	return e
 }
@@ -92,21 +92,21 @@ func (n *Notebook) Name() string {
 	return n.entry.Name
 }
 
-// Notes returns the notes of the notebook.
-func (n *Notebook) Notes() Notes {
+// Memos returns the memos of the notebook.
+func (n *Notebook) Memos() Memos {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.entry.Notes
+	return n.entry.Memos
 }
 
-// SetNotes stores the notes if they have changed.
-func (n *Notebook) SetNotes(notes Notes) error {
+// SetMemos stores the memos if they have changed.
+func (n *Notebook) SetMemos(memos Memos) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if notes == n.entry.Notes {
+	if memos == n.entry.Memos {
 		return nil
 	}
-	return n.update(func(_ *index, e *entry) { e.Notes = notes })
+	return n.update(func(_ *index, e *entry) { e.Memos = memos })
 }
 
 // Follow records a save or a rename of the file. It is cheap if the file has not changed.

@@ -19,13 +19,13 @@ const (
 	maxWords = 12
 
 	grantWord = "farm-granted"
-	// holder is the script that salloc runs on this machine. The allocation ends with its input, and so with farm. It also
+	// keepAlive is the script that salloc runs on this machine. The allocation ends with its input, and so with farm. It also
 	// ends unless farm claims it with a line within $0 seconds: a suspended farm would leave it idle until its time limit.
-	holder = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
+	keepAlive = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
 		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
 	claimSeconds = "300"
 	// guard is the script that ends a salloc that still waits in the queue when farm dies. After SIGTERM, a salloc that has
-	// its allocation can miss the end of the holder, and then uses a processor for ever. SIGHUP ends it in both states.
+	// its allocation can miss the end of the keepAlive script, and then uses a processor for ever. SIGHUP ends it in both states.
 	guard = `read -r line; kill -HUP "$0"`
 )
 
@@ -59,7 +59,7 @@ type Allocation struct {
 // Submit asks for an allocation on any node but the avoided ones. It does not wait for Slurm.
 func Submit(o Options, avoided []string) (*Allocation, error) {
 	a := &Allocation{granted: make(chan struct{}), exited: make(chan struct{})}
-	a.salloc = salloc(o.excluding(avoided), "/bin/sh", "-c", holder, claimSeconds)
+	a.salloc = salloc(o.excluding(avoided), "/bin/sh", "-c", keepAlive, claimSeconds)
 	a.salloc.Env = withBatchDefaults(a.salloc.Env)
 	output, err := a.salloc.StdoutPipe()
 	if err != nil {

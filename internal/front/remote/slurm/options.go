@@ -47,7 +47,7 @@ func ParseOptions(text string) (Options, error) {
 	for _, word := range o {
 		isOption := strings.HasPrefix(word, "-")
 		if word == "--" || word == ":" || (!isOption && !mayBeValue) {
-			return nil, fmt.Errorf("is not valid: %.80q is no option of salloc", word)
+			return nil, fmt.Errorf("is not valid: %.80q is not an option of salloc", word)
 		}
 		mayBeValue = isOption && !strings.Contains(word, "=")
 	}

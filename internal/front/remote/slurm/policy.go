@@ -34,7 +34,7 @@ type Policy struct {
 	avoided    map[string]time.Time // nodes, each with the time of its fault
 }
 
-// Count has the numbers on which a decision rests.
+// Count has the numbers on which a decision depends.
 type Count struct {
 	Needed int // further workers for the work that waits
 	Coming int // allocations whose workers have not joined the farm yet

@@ -27,7 +27,7 @@ func TestOptionsSplitAsInAShell(t *testing.T) {
 func TestRefusedOptions(t *testing.T) {
 	for text, want := range map[string]string{
 		"-N2": "several nodes", "-N 1-4": "several nodes", "-N1 --nodes=3": "several nodes", "--no-shell": "outlive", "-Q": "--quiet", "-M far": "--clusters",
-		"short": "no option", "-c 2 ./fit": "no option", "--exclusive : -c 2": "no option", `-J "a`: "no end", strings.Repeat("-v ", maxOptionBytes): "too long",
+		"short": "not an option", "-c 2 ./fit": "not an option", "--exclusive : -c 2": "not an option", `-J "a`: "no end", strings.Repeat("-v ", maxOptionBytes): "too long",
 	} {
 		if _, err := ParseOptions(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: %v, want %q", text, err, want)
@@ -167,14 +167,14 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// A suspended farm keeps the input of the holder open, and writes nothing.
+// A suspended farm keeps the input of the keepAlive script open, and writes nothing.
 func TestUnclaimedAllocationEnds(t *testing.T) {
 	if _, err := exec.LookPath("timeout"); err != nil {
 		t.Skip("this system lacks the command timeout")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := command(ctx, "/bin/sh", "-c", holder, "0.01")
+	cmd := command(ctx, "/bin/sh", "-c", keepAlive, "0.01")
 	_, err := cmd.StdinPipe()
 	if err := errors.Join(err, cmd.Run()); err != nil {
 		t.Error(err)

@@ -134,7 +134,7 @@ func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
 	}
 	out.finish()
 	replaced, separate := x.replaced+x.Size()-out.reused, x.separate
-	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(x.Size())) == nil { // without room, a later patch tries again
+	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(x.Size())) == nil { // without memory, a later patch tries again
 		separate = true
 		for i := range out.chunks {
 			out.chunks[i].Bytes = bytes.Clone(out.chunks[i].Bytes)

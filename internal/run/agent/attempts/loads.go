@@ -21,7 +21,7 @@ type variableLoad struct {
 	took  time.Duration // for the last load
 }
 
-// Unload notes why no process has the items with these keys, or all large variables if there are no keys. An earlier cause
+// Unload records why no process has the items with these keys, or all large variables if there are no keys. An earlier cause
 // stays until its variable is loaded.
 func (ns *CachedNamespace) Unload(cause changes.Cause, keys ...string) {
 	if len(keys) == 0 {
@@ -34,7 +34,7 @@ func (ns *CachedNamespace) Unload(cause changes.Cause, keys ...string) {
 	}
 }
 
-// Loaded notes that a process has loaded a large variable, and returns the cause.
+// Loaded records that a process has loaded a large variable, and returns the cause.
 func (ns *CachedNamespace) Loaded(key string, took time.Duration) changes.Cause {
 	cause := cmp.Or(ns.loads[key].cause, changes.Decoded)
 	if ns.Large[key] != nil {
@@ -60,8 +60,8 @@ func (ns *CachedNamespace) putLoad(key string, load variableLoad) {
 	ns.loads[key] = load
 }
 
-// noteArrival notes the cause for the large items that the leader has sent with an assignment of the given epoch.
-func (ns *CachedNamespace) noteArrival(l *api.Load, epoch uint64) {
+// recordArrival records the cause for the large items that the leader has sent with an assignment of the given epoch.
+func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
 	cause := slow.Changed
 	switch {
 	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another holder

@@ -155,7 +155,7 @@ func (t *Tracker) load(ns *CachedNamespace, in *api.Assign) bool {
 		maps.Copy(ns.missing, missing)
 	}
 	ns.apply(d)
-	ns.noteArrival(l, in.Epoch)
+	ns.recordArrival(l, in.Epoch)
 	ns.Version = l.Version
 	t.contentChanged(ns)
 	ns.LastUpdate = update

@@ -74,20 +74,20 @@ func valuesByName(list []schema.Constant) map[string]string {
 	return values
 }
 
-// limitConstants drops the lists for which the description has no room, and names their types.
+// limitConstants drops the lists for which the description has no space, and names their types.
 func (v *Verdict) limitConstants() {
 	var dropped []string
-	room := maxConstants
+	remaining := maxConstants
 	for i := range v.Description.Types {
 		t := &v.Description.Types[i]
 		if t.Use == schema.Spare { // no check reads them, and one field of the type any brings all of a module
 			t.Constants = nil
 		}
-		if len(t.Constants) > room {
+		if len(t.Constants) > remaining {
 			t.Constants = nil
 			dropped = append(dropped, t.Text)
 		}
-		room -= len(t.Constants)
+		remaining -= len(t.Constants)
 	}
 	if len(dropped) > 0 {
 		const text = "a deployment records %d constants, so the next check misses changes in those of %.500s"

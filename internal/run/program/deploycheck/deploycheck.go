@@ -4,7 +4,7 @@
 // A version passes if the decoder in package value converts every value that the present version can store. Objects
 // convert only when they are next used, so the version must also read the values of all earlier ones. Most edits keep
 // that true by themselves: a wider number stays wider. The exceptions are the fields that a version discards or moves.
-// Compare notes them in the new description (schema.Type.Former), so it never needs more than the present one.
+// Compare records them in the new description (schema.Type.Former), so it never needs more than the present one.
 package deploycheck
 
 import (

@@ -150,7 +150,7 @@ func TestRollbackOfConstantsAdvisesNoRollback(t *testing.T) {
 	wantTexts(t, "rollback", deploy(t, good, bad, good).Warnings, "If this version undoes such a change, keep it")
 }
 
-func TestConstantsOfSpareTypesTakeNoRoom(t *testing.T) {
+func TestConstantsOfSpareTypesDoNotCount(t *testing.T) {
 	d := withHeld("money.Code", "int", schema.Spare)
 	d.Types[3] = schema.Type{Kind: "int", ID: "money.Code", Text: "money.Code", Use: schema.Spare}
 	d.Types[3].Constants = make([]schema.Constant, maxConstants+1)

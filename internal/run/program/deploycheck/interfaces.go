@@ -87,9 +87,9 @@ func (c *comparison) usesLikeOf(s step, old schema.Type) bool {
 }
 
 // heldByID returns the elements of an interface's Holds by the IDs of their named types.
-func (c *comparison) heldByID(holder schema.Ref) map[string]schema.Ref {
+func (c *comparison) heldByID(container schema.Ref) map[string]schema.Ref {
 	byID := map[string]schema.Ref{}
-	for _, held := range c.Types[holder].Holds {
+	for _, held := range c.Types[container].Holds {
 		byID[c.Types[c.Held(held)].ID] = held
 	}
 	return byID

@@ -52,18 +52,18 @@ func isSound(d *schema.Description) bool {
 	if slices.ContainsFunc(refs, func(r *schema.Ref) bool { return *r < 0 || int(*r) >= len(d.Types) }) {
 		return false
 	}
-	return !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return roomAfter(d, t, maxPromoted) < 0 })
+	return !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return remainingAfter(d, t, maxPromoted) < 0 })
 }
 
-// roomAfter subtracts the fields of a type and of its embedded structs from a number. It stops below zero.
-func roomAfter(d *schema.Description, t schema.Type, room int) int {
+// remainingAfter subtracts the fields of a type and of its embedded structs from a number. It stops below zero.
+func remainingAfter(d *schema.Description, t schema.Type, remaining int) int {
 	for _, f := range t.Fields {
-		room--
-		if room >= 0 && (f.Embedded || f.Open) {
-			room = roomAfter(d, d.Types[f.Type], room)
+		remaining--
+		if remaining >= 0 && (f.Embedded || f.Open) {
+			remaining = remainingAfter(d, d.Types[f.Type], remaining)
 		}
 	}
-	return room
+	return remaining
 }
 
 // Encode returns the form in which a deployment keeps a description: its JSON, compressed with gzip.

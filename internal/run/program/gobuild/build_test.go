@@ -312,7 +312,7 @@ func TestOtherArchitecture(t *testing.T) {
 	}
 	for i, want := range []elf.Machine{elf.EM_X86_64, elf.EM_AARCH64} {
 		if f, err := elf.NewFile(list[i].File); err != nil || f.Machine != want || f.Section(".interp") != nil {
-			t.Errorf("the executable for %s is no static one for %v (%v)", list[i].Arch, want, err)
+			t.Errorf("the executable for %s is not a static one for %v (%v)", list[i].Arch, want, err)
 		}
 		list[i].File.Close()
 	}

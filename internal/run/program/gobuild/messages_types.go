@@ -42,7 +42,7 @@ func (n *nearImports) Import(path string) (*types.Package, error) {
 	l := n.unread[path]
 	delete(n.unread, path) // ends a cycle of imports
 	if len(l.GoFiles) == 0 {
-		return nil, fmt.Errorf("%s is no direct import", path)
+		return nil, fmt.Errorf("%s is not a direct import", path)
 	}
 	s, err := n.p.parse(l)
 	if err != nil {

@@ -27,12 +27,12 @@ var functions = map[string]any{}
 
 // Register makes a function of the user's package available. Only init functions can call it.
 func Register(name string, function any) {
-	notePackage(name, function)
+	recordPackage(name, function)
 	functions[name] = function
 }
 
-// notePackage finds the user's package in the symbol of its first function or method, which ends with the given name.
-func notePackage(name string, function any) {
+// recordPackage finds the user's package in the symbol of its first function or method, which ends with the given name.
+func recordPackage(name string, function any) {
 	if len(functions)+len(methods) == 0 {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
 		userpackage.Set(strings.TrimSuffix(symbol, "."+name))

@@ -40,8 +40,8 @@ func (c *caller) warnOfMissedKey(t reflect.Type, j []byte) {
 // missedKey returns a key in decoded JSON that has only the words of a field which no key fills, and that field.
 func missedKey(t reflect.Type, tree any) (key, field string) {
 	object, _ := tree.(map[string]any)
-	members, _ := tree.([]any)
-	if len(object)+len(members) == 0 || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	elements, _ := tree.([]any)
+	if len(object)+len(elements) == 0 || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return "", ""
 	}
 	switch t.Kind() {
@@ -50,8 +50,8 @@ func missedKey(t reflect.Type, tree any) (key, field string) {
 	case reflect.Struct:
 		return missedKeyOfStruct(t, object)
 	case reflect.Map, reflect.Slice, reflect.Array:
-		for _, member := range slices.AppendSeq(members, maps.Values(object)) {
-			key, field = missedKey(t.Elem(), member)
+		for _, element := range slices.AppendSeq(elements, maps.Values(object)) {
+			key, field = missedKey(t.Elem(), element)
 			if key != "" {
 				break
 			}

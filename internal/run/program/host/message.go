@@ -38,7 +38,7 @@ func (t *Task) Send(l Letter) (string, error) {
 		return "", err
 	}
 	if l.Reply != nil && !t.hasMethod(reply.name) {
-		return "", fmt.Errorf("a reply goes to its sender, but %s is no method of the struct that has %s", reply.name, t.Call)
+		return "", fmt.Errorf("a reply goes to its sender, but %s is not a method of the struct that has %s", reply.name, t.Call)
 	}
 	id, err := t.post(l.Namespace, call, l.Options, protocol.Envelope{Timer: l.Timer, Misfit: call.misfit})
 	if err != nil || l.Reply == nil {
@@ -139,7 +139,7 @@ func (t *Task) ExactResult(id string, v any) error {
 	case d.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
 	default:
-		const causes = "it is no message to a method, the results of all dependencies are too large, or the leader or this worker runs an older version of farm"
+		const causes = "it is not a message to a method, the results of all dependencies are too large, or the leader or this worker runs an older version of farm"
 		return fmt.Errorf("only the JSON of the result of task %s has arrived: %s", id, causes)
 	}
 	if err := value.Exact.DecodeAndWarn(value.Codec{}, d.Encoded, 0, value.Root{Value: to.Elem()}, warnOfType); err != nil {

@@ -30,14 +30,14 @@ var (
 
 // RegisterMethod makes a method of the user's package available. Only init functions can call it.
 func RegisterMethod(name string, method any) {
-	notePackage("(*"+strings.Replace(name, ".", ").", 1), method)
+	recordPackage("(*"+strings.Replace(name, ".", ").", 1), method)
 	methods[name], answerMethod = method, (*server).callMethod
 }
 
 // RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
 func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
 
-// RegisterVariable notes a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
+// RegisterVariable records a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
 // the variable belongs to another package than the methods. Only init functions can call it.
 func RegisterVariable(name string, address any) {
 	v := reflect.ValueOf(address).Elem()

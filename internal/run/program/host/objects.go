@@ -47,7 +47,7 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 		o.gauge = newGauge()
 	}
 	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}}
-	s.Tracker.Notes = noteWhole
+	s.Tracker.Notes = reportWhole
 	o.states[m.Object], o.last = s, s
 	return s, nil
 }

@@ -165,7 +165,7 @@ func (r *Recording) Contents() (sent []Sent, removed bool) {
 	return r.sent, r.removed
 }
 
-// IsEmpty reports whether the method has done nothing that a recording notes.
+// IsEmpty reports whether the method has done nothing that a recording keeps.
 func (r *Recording) IsEmpty() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -41,20 +41,20 @@ func newReceiver(receiver reflect.Type, valueBytes int) (*value.Receiver, error)
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	noteGlobals(r, isQuiet())
+	registerGlobals(r, isQuiet())
 	return r, nil
 }
 
-// noteWhole tells the worker about a slow step.
-func noteWhole(w changes.Whole) {
+// reportWhole tells the worker about a slow step.
+func reportWhole(w changes.Whole) {
 	if setting.ReadsWhole {
 		worker.send(protocol.FrameWhole, w.Append)
 	}
 }
 
-// noteGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
+// registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
 // them, so only their first pointers count.
-func noteGlobals(r *value.Receiver, quiet bool) {
+func registerGlobals(r *value.Receiver, quiet bool) {
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") {
 			r.RefuseGlobal(name, pointer)

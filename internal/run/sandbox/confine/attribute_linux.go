@@ -37,7 +37,7 @@ func setAttribute(t target, args []uint64) error {
 	}
 	err = unix.Setxattr(t.path, name, value, int(int32(args[3])))
 	if errors.Is(err, unix.EINVAL) && strings.HasPrefix(name, "system.") { // an access list with an unknown user or group
-		t.broker.note(OtherOwner)
+		t.broker.recordDeviation(OtherOwner)
 	}
 	return err
 }

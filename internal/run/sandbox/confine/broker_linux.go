@@ -19,8 +19,8 @@ type Broker struct {
 	// IsPrivate reports whether the file at this real path vanishes with the task. Root's attempts to give such a file
 	// away succeed without an effect. tar and cp then work, and root needs no privileges to go on using the file.
 	IsPrivate func(path string) bool
-	// Note, unless it is nil, learns of an effect before the caller gets its answer.
-	Note func(Effects)
+	// OnDeviation, unless it is nil, learns of a deviation before the caller gets its answer.
+	OnDeviation func(Deviations)
 	// MayReach reports whether a process or thread can get signals, and other limits, priorities and processors. A
 	// number below -1 stands for a process group.
 	MayReach func(pid int) bool
@@ -85,9 +85,9 @@ func control(listener int, operation uintptr, argument unsafe.Pointer) error {
 	}
 }
 
-func (b Broker) note(e Effects) {
-	if b.Note != nil {
-		b.Note(e)
+func (b Broker) recordDeviation(e Deviations) {
+	if b.OnDeviation != nil {
+		b.OnDeviation(e)
 	}
 }
 
@@ -96,7 +96,7 @@ func (b Broker) answer(listener int, r *request) response {
 	if c, ok := changeOf(r.call); ok {
 		err := b.carryOut(listener, r, c)
 		if errors.Is(err, errUnread) {
-			b.note(UnreadCall)
+			b.recordDeviation(UnreadCall)
 		}
 		errno, ok := errors.AsType[unix.Errno](err)
 		if err != nil && !ok {

@@ -96,7 +96,7 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	known := file.Nlink == 0 || !strings.HasPrefix(path, "/") || unix.Lstat(path, &named) == nil && named.Dev == file.Dev && named.Ino == file.Ino
 	lendsPrivilege := int(file.Uid) != os.Geteuid() && hasCapabilities()
 	if !known || lendsPrivilege || b.MayChange == nil || !b.MayChange(path) {
-		b.note(RefusedChange)
+		b.recordDeviation(RefusedChange)
 		return unix.EPERM
 	}
 	return c.apply(target{r, b, opened, path, file}, args)
@@ -193,7 +193,7 @@ func changeMode(t target, args []uint64) error {
 	const setID = unix.S_ISUID | unix.S_ISGID
 	mode := uint32(args[0]) & 0o7777
 	if mode&setID != 0 && t.stat.Mode&unix.S_IFMT != unix.S_IFDIR {
-		t.broker.note(DroppedSetID)
+		t.broker.recordDeviation(DroppedSetID)
 		mode &^= setID
 	}
 	return unix.Chmod(t.path, mode)
@@ -203,7 +203,7 @@ func changeMode(t target, args []uint64) error {
 func changeOwner(t target, args []uint64) error {
 	user, group := int(int32(args[0])), int(int32(args[1]))
 	if user != -1 && user != os.Geteuid() || group != -1 && group != os.Getegid() {
-		t.broker.note(OtherOwner)
+		t.broker.recordDeviation(OtherOwner)
 	}
 	groups, _ := os.Getgroups() // after an error, fewer groups are permitted
 	sameUser := user == -1 || user == int(t.stat.Uid)
@@ -215,10 +215,10 @@ func changeOwner(t target, args []uint64) error {
 	case os.Geteuid() != 0:
 		return unix.EPERM
 	case t.broker.IsPrivate != nil && t.broker.IsPrivate(t.realPath):
-		t.broker.note(KeptOwner)
+		t.broker.recordDeviation(KeptOwner)
 		return nil
 	}
-	t.broker.note(RefusedOwner)
+	t.broker.recordDeviation(RefusedOwner)
 	return unix.EPERM
 }
 

@@ -623,10 +623,10 @@ func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	if !v.Type().AssignableTo(pl.Type) {
 		d.Fail("a %s in an interface of type %s", ShortID(dyn), ShortID(pl))
 	}
-	holder, content := reflect.NewAt(pl.Type, p).Elem(), v
-	holder.Set(content)
+	container, content := reflect.NewAt(pl.Type, p).Elem(), v
+	container.Set(content)
 	if len(d.atEnd) > waiting { // the interface has a copy
-		d.atEnd = append(d.atEnd, func(*decoder) { holder.Set(content) })
+		d.atEnd = append(d.atEnd, func(*decoder) { container.Set(content) })
 	}
 }
 

@@ -490,7 +490,7 @@ func (w *writer) objectNumber(r *region) {
 	}
 	if r.id < 0 {
 		r.id = int32(w.firstNumber + len(w.objs))
-		w.objs = append(roomForOne(w.objs), r)
+		w.objs = append(growIfFull(w.objs), r)
 		if r.form == FormMap {
 			r.count = MapValue(r.plan, r.addr).Len()
 		}

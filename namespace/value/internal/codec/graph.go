@@ -250,11 +250,11 @@ func (g *Graph) addRegion(k regionKey, r *region) {
 	if r.form == FormMap {
 		g.maps = append(g.maps, r)
 	} else {
-		g.memory = append(roomForOne(g.memory), located{region: r})
+		g.memory = append(growIfFull(g.memory), located{region: r})
 	}
 	isCounted := g.known != nil // by PartWriter.Walk
 	if r.plan.HasRefs || isCounted {
-		g.work = append(roomForOne(g.work), walkItem{r, 0, r.count})
+		g.work = append(growIfFull(g.work), walkItem{r, 0, r.count})
 	}
 }
 

@@ -65,14 +65,14 @@ func TestUnitsAreVariablesThatShareMemory(t *testing.T) {
 	}
 }
 
-type holder struct {
+type container struct {
 	arr  [4]point
 	mid  point
-	self *holder
+	self *container
 }
 
 func TestInteriorPointers(t *testing.T) {
-	h := &holder{}
+	h := &container{}
 	h.self = h
 	h.arr[2].X = 9
 	toField := &h.arr[2].X
@@ -88,7 +88,7 @@ func TestInteriorPointers(t *testing.T) {
 		valuetest.Root("ofArr", &ofArr), valuetest.Root("view", &view), valuetest.Root("low", &low), valuetest.Root("high", &high), valuetest.Root("array", &array)}
 	got := valuetest.Restore(t, valuetest.MustEncode(t, roots...), roots)
 	v := func(i int) any { return got[i].Value.Interface() }
-	rh, rs := v(0).(*holder), v(3).([]point)
+	rh, rs := v(0).(*container), v(3).([]point)
 	if rh.self != rh || v(1).(*int) != &rh.arr[2].X || v(2).(*point) != &rh.mid || &rs[0] != &rh.arr[1] || cap(rs) != 3 || len(rs) != 2 {
 		t.Error("pointers into a struct lead elsewhere")
 	}
@@ -197,8 +197,8 @@ func TestPointerKeys(t *testing.T) {
 	ring[p] = "self"
 	_, err = codec.Encode([]codec.Root{valuetest.Root("ring", &ring)}, codec.Limits{})
 	valuetest.Unserializable(t, err) // an interface holds a ring, whose type no decoder could find
-	owner := map[*holder]string{}
-	h := &holder{}
+	owner := map[*container]string{}
+	h := &container{}
 	h.self = h
 	owner[h] = "self"
 	for k, v := range valuetest.Carry(t, owner) {

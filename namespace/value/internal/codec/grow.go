@@ -26,9 +26,9 @@ func Grow[T any](list []T, n int) []T {
 	return list
 }
 
-// roomForOne doubles the capacity of a full list. append adds only a quarter to a long list, and so leaves four times its
+// growIfFull doubles the capacity of a full list. append adds only a quarter to a long list, and so leaves four times its
 // size as garbage.
-func roomForOne[T any](list []T) []T {
+func growIfFull[T any](list []T) []T {
 	if len(list) < cap(list) {
 		return list
 	}

@@ -14,7 +14,7 @@ type ProgramEngine interface {
 	CheckPointer(variable string, elem *Plan, q unsafe.Pointer) (reason string)
 	// DeclareHeld declares the types of decoded values in interfaces, and reports whether Encode would use the same types.
 	DeclareHeld(held []*Plan) bool
-	// Warn notes a suspicion that a stored value could behave differently in another process.
+	// Warn records a suspicion that a stored value could behave differently in another process.
 	Warn(text string)
 }
 

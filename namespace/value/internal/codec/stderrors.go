@@ -104,7 +104,7 @@ var reflectValueEncoding = &Encoding{
 		case 8:
 			*v = reflect.ValueOf(math.Float64frombits(binary.LittleEndian.Uint64(b)))
 		default:
-			return errors.New("it is no number")
+			return errors.New("it is not a number")
 		}
 		return nil
 	},

@@ -156,14 +156,14 @@ func (m *typeMaker) part(i int) *Plan {
 			continue
 		}
 		if t, rt, err := m.d.codec.Engine.Named(desc.Pkg, desc.Name); err == nil && t != nil {
-			m.noteParts(m.base+j, ExtendedPlanOf(t, rt))
+			m.recordParts(m.base+j, ExtendedPlanOf(t, rt))
 		}
 	}
 	return m.parts[i]
 }
 
-// noteParts notes that type i has a plan, and does the same for its parts.
-func (m *typeMaker) noteParts(i int, pl *Plan) {
+// recordParts records that type i has a plan, and does the same for its parts.
+func (m *typeMaker) recordParts(i int, pl *Plan) {
 	if i < m.base || i >= m.base+len(m.descs) || pl == nil || m.parts[i] != nil {
 		return
 	}
@@ -172,11 +172,11 @@ func (m *typeMaker) noteParts(i int, pl *Plan) {
 		return
 	}
 	m.parts[i] = pl
-	m.noteParts(desc.Key, pl.Key)
-	m.noteParts(desc.Elem, pl.Elem)
+	m.recordParts(desc.Key, pl.Key)
+	m.recordParts(desc.Elem, pl.Elem)
 	for _, f := range desc.Fields {
 		if k := slices.IndexFunc(pl.Fields, func(g Field) bool { return g.Name == f.Name }); k >= 0 {
-			m.noteParts(f.Type, pl.Fields[k].Plan)
+			m.recordParts(f.Type, pl.Fields[k].Plan)
 		}
 	}
 }

@@ -252,7 +252,7 @@ func (c *converter) fieldStep(s pathStep, p part, to *codec.Plan, private bool) 
 	c.private = before
 }
 
-// ignore notes a field that has no place in the result.
+// ignore records a field that has no place in the result.
 func (c *converter) ignore(x namedPart) {
 	if len(c.ignored) == maxIgnored || x.value.content().isZero() {
 		return
@@ -326,7 +326,7 @@ func (c *converter) direct(p part, to *codec.Plan) {
 		c.array(p, to)
 	case (p.kind() == codec.Map || p.kind() == codec.Struct) && to.Kind == codec.Map:
 		if p.kind() == codec.Map && c.keepsLinksOf(p) {
-			c.noteMap(p, to)
+			c.checkMapType(p, to)
 		}
 		c.out = append(c.out, codec.TagWhole)
 		c.refer(p.identityAs(to), convertedObject{from: p, to: to, form: codec.FormMap})

@@ -11,7 +11,7 @@ import (
 // file keeps such references between two versions of a type.
 //
 // Only a reference tells the new type of its target, and the converter can meet the inner reference first. So a first pass
-// gives that reference a copy, and notes all targets. A second pass leads each reference into the outermost target that
+// gives that reference a copy, and records all targets. A second pass leads each reference into the outermost target that
 // still has its value. A value in a discarded field has no such target, and remains an object of its own.
 
 // links is the state of a converter that keeps all references.
@@ -49,7 +49,7 @@ type linkTarget struct {
 
 const unnumbered = -1
 
-// askForLinks notes that the value needs linkedUnit, or refuses it if its two types are no versions of each other.
+// askForLinks records that the value needs linkedUnit, or refuses it if its two types are no versions of each other.
 func (c *converter) askForLinks() {
 	if root := c.objects[0]; !root.from.isRoot() || !root.from.isVersionOf(root.to) {
 		c.fail("a reference into another part of the value needs types with the same fields on both sides")
@@ -258,8 +258,8 @@ func pathsToEmbedded(pl *codec.Plan, want *codec.Plan) (paths [][]int) {
 // keepsLinksOf reports whether a part belongs to a unit whose references the converter keeps. byText reads other units.
 func (c *converter) keepsLinksOf(p part) bool { return c.links != nil && c.links.unit == p.openUnit }
 
-// noteMap warns if a map gets two new types.
-func (c *converter) noteMap(p part, to *codec.Plan) {
+// checkMapType warns if a map gets two new types.
+func (c *converter) checkMapType(p part, to *codec.Plan) {
 	if first := cached(&c.links.mapTypes, p.ref().Object, func() string { return to.ID }); first != to.ID {
 		c.warnOfSplit(first, to.ID)
 	}
@@ -274,8 +274,8 @@ func (c *converter) warnOfSplit(one, other string) {
 	}
 }
 
-// noteRewritten notes the pointer in a field of a message that reaches its new place through the wire format.
-func (c *converter) noteRewritten(v messageValue) {
+// recordRewritten records the pointer in a field of a message that reaches its new place through the wire format.
+func (c *converter) recordRewritten(v messageValue) {
 	if v.target != nil && c.keepsLinksOf(v.value) && v.value.hasPointee() {
 		c.links.rewritten[v.value.ref().Object] = v.Name
 	}

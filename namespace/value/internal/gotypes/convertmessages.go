@@ -187,7 +187,7 @@ func (c *converter) message(p part, to *codec.Plan) {
 	for _, v := range values {
 		switch {
 		case c.staysField(v, to):
-			kept[v.target.Index] = v.holder
+			kept[v.target.Index] = v.container
 			if v.marked {
 				bits[v.target.Bit/codec.PresenceWord] |= 1 << (v.target.Bit % codec.PresenceWord)
 			}
@@ -217,10 +217,10 @@ func (c *converter) staysField(v messageValue, to *codec.Plan) bool {
 		return false
 	}
 	sameShape := haveSameShape(v.Field.Plan, v.target.Field.Plan)
-	wasInOneof, isInOneof := v.holder.kind() == codec.Interface, v.target.Wrapper != nil
+	wasInOneof, isInOneof := v.container.kind() == codec.Interface, v.target.Wrapper != nil
 	switch {
 	case wasInOneof && isInOneof && c.evolution != nil: // an interface finds its type by name
-		sameWrapper := c.evolution.types.planOf(v.target.Wrapper).ID == v.holder.resolved().plan().ID
+		sameWrapper := c.evolution.types.planOf(v.target.Wrapper).ID == v.container.resolved().plan().ID
 		return sameWrapper && sameShape && v.Field.Name == v.target.Field.Name
 	case wasInOneof, isInOneof:
 		return false
@@ -257,8 +257,8 @@ func (c *converter) newBytes(b []byte, to *codec.Plan) {
 type messageValue struct {
 	codec.MessageField
 	target    *codec.MessageField // nil if the other version lacks the field
-	holder    part                // the field of the struct
-	value     part                // differs from holder in a oneof
+	container part                // the field of the struct
+	value     part                // differs from container in a oneof
 	marked    bool                // it gets a presence bit
 	undecoded []byte              // instead of value: the wire format of a lazy field
 }
@@ -268,17 +268,17 @@ func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, 
 	if p.kind() == codec.String {
 		wire, err := protobufFormat.bytesOf(p.read().Text())
 		if err != nil {
-			c.fail("a %s is no message: %v", codec.ShortID(p.plan()), err)
+			c.fail("a %s is not a message: %v", codec.ShortID(p.plan()), err)
 		}
 		return nil, wire
 	}
-	var holders []part
+	var containers []part
 	for _, x := range p.structFields() {
-		holders = append(holders, x)
+		containers = append(containers, x)
 	}
 	bits, filled := p.fieldNamed(codec.PresenceField), map[int]string{}
 	for _, f := range c.fieldsOfMessage(p.plan()) {
-		v, isSet := p.messageValue(f, holders[f.Index], bits)
+		v, isSet := p.messageValue(f, containers[f.Index], bits)
 		if !isSet {
 			continue
 		}
@@ -296,21 +296,21 @@ func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, 
 }
 
 // messageValue returns a field of a message, and reports whether it is set. The presence bits can be absent.
-func (p part) messageValue(f codec.MessageField, holder, bits part) (v messageValue, isSet bool) {
-	v = messageValue{MessageField: f, holder: holder, value: holder, marked: !bits.exists() || bits.hasBit(f.Bit)}
+func (p part) messageValue(f codec.MessageField, container, bits part) (v messageValue, isSet bool) {
+	v = messageValue{MessageField: f, container: container, value: container, marked: !bits.exists() || bits.hasBit(f.Bit)}
 	switch {
 	case f.Number == 0:
-		wrapper := holder.resolved()
+		wrapper := container.resolved()
 		if len(wrapper.desc().Fields) != 1 {
 			return v, false
 		}
 		v.MessageField, v.value, v.marked = oneofMember(f, wrapper.plan()), wrapper.member([]int{0}), false
 		return v, true
 	case !bits.exists():
-		return v, !holder.isZero()
+		return v, !container.isZero()
 	case !v.marked: // a field with a default keeps its last value when it is cleared
-		return v, !holder.isZero() && !f.HasDefault
-	case holder.kind() == codec.Pointer && holder.isNil():
+		return v, !container.isZero() && !f.HasDefault
+	case container.kind() == codec.Pointer && container.isNil():
 		v.undecoded = wireRecords(p.fieldNamed(codec.LazyField).fieldNamed("Protobuf").byteContent(), f.Number)
 		return v, v.undecoded != nil
 	}

@@ -60,7 +60,7 @@ func (c *converter) appendField(b []byte, v messageValue, depth int) []byte {
 	to, count := elementOfField(*target), 0
 	switch {
 	case !v.Repeated:
-		c.noteRewritten(v)
+		c.recordRewritten(v)
 		b = c.appendElement(b, x, target.ProtoTag, to, depth)
 	case x.isNil():
 	case x.kind() == codec.Map:

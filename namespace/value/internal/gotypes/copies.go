@@ -34,7 +34,7 @@ func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 	var used arrayRanges
 	_ = codec.Caught(func() { w = m.walkSharing(openRoot(unit, 0, valuejson.MarshalOptions{}), &used) }) // the node reports a unit that it cannot read
 	switch {
-	case w.room < 0:
+	case w.remaining < 0:
 		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
 			"copy the parts that cells change, and declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
@@ -87,17 +87,17 @@ func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
 	if !m.copiesForm(codec.FormArray) || len(p.Objects) == 1 {
 		return w
 	}
-	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, used: make([]bool, len(p.Objects)), room: len(p.Data) + maxCopiedBytes}
+	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, used: make([]bool, len(p.Objects)), remaining: len(p.Data) + maxCopiedBytes}
 	w.hasTree = w.isAcyclic(p, 0)
 	return w
 }
 
 type sharingWalk struct {
-	mode   Mode
-	ranges *arrayRanges     // can be nil
-	sizes  map[identity]int // of the trees behind references, or openTarget
-	used   []bool           // by the numbers of the objects
-	room   int              // bytes that are left for the tree; the walk ends if it is negative
+	mode      Mode
+	ranges    *arrayRanges     // can be nil
+	sizes     map[identity]int // of the trees behind references, or openTarget
+	used      []bool           // by the numbers of the objects
+	remaining int              // bytes that are left for the tree; the walk ends if it is negative
 
 	hasTree       bool
 	shares        bool // some reference needs a copy
@@ -178,17 +178,17 @@ func (w *sharingWalk) follow(p part, depth int) bool {
 	if size, known := w.sizes[id]; known {
 		return size != openTarget && (!isCopy || w.spend(size))
 	}
-	before := w.room
+	before := w.remaining
 	w.sizes[id] = openTarget
 	isAcyclic := w.areAcyclic(p, depth)
-	w.sizes[id] = before - w.room
+	w.sizes[id] = before - w.remaining
 	return isAcyclic
 }
 
-// spend reports whether the tree has room for further bytes.
+// spend reports whether the tree has space for further bytes.
 func (w *sharingWalk) spend(bytes int) bool {
-	w.room -= bytes
-	return w.room >= 0
+	w.remaining -= bytes
+	return w.remaining >= 0
 }
 
 // targetBytes estimates the size of a copy of a reference's target, without the objects that the target refers to.

@@ -43,7 +43,7 @@ func (r *Receiver) WatchGlobal(name string, variable reflect.Value, deep bool) {
 		v := queue[i]
 		if v.Kind() != reflect.Pointer {
 			eachComponent(v, add)
-		} else if r.types.noteShared(name, v) && deep {
+		} else if r.types.recordShared(name, v) && deep {
 			add(v.Elem())
 		}
 	}
@@ -73,8 +73,8 @@ func eachComponent(v reflect.Value, yield func(reflect.Value) bool) {
 	}
 }
 
-// noteShared notes a pointer of a package-level variable, and reports whether it is new.
-func (t *programTypes) noteShared(name string, pointer reflect.Value) bool {
+// recordShared records a pointer of a package-level variable, and reports whether it is new.
+func (t *programTypes) recordShared(name string, pointer reflect.Value) bool {
 	q := pointer.UnsafePointer()
 	if q == nil || t.shared[q] != "" {
 		return false

@@ -178,17 +178,17 @@ func (p part) span() (first part, n int) {
 	if d.Kind == codec.Array {
 		return p.part(d.Elem, p.at), d.Len
 	}
-	r, room := p.ref(), 0
+	r, capacity := p.ref(), 0
 	switch {
 	case r.Tag == codec.TagInterior:
-		_, room = p.SeekRef(r)
+		_, capacity = p.SeekRef(r)
 	case r.Tag == codec.TagWhole:
-		p.Offset, room = p.Objects[r.Object].Offset, p.Objects[r.Object].Count
+		p.Offset, capacity = p.Objects[r.Object].Offset, p.Objects[r.Object].Count
 	case p.Descs[d.Elem].MinSize == 0:
-		room = maxSentBytes
+		capacity = maxSentBytes
 	}
-	if r.Len > min(room, maxSentBytes) {
-		p.Fail("a slice of %d elements where there are %d", r.Len, room)
+	if r.Len > min(capacity, maxSentBytes) {
+		p.Fail("a slice of %d elements where there are %d", r.Len, capacity)
 	}
 	return p.part(d.Elem, p.Offset), r.Len
 }

@@ -114,7 +114,7 @@ func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 	for _, name := range u.Names {
 		i := slices.IndexFunc(r.Roots, func(root codec.Root) bool { return root.Name == name })
 		if i < 0 {
-			return fmt.Errorf("%s is no field", name)
+			return fmt.Errorf("%s is not a field", name)
 		}
 		roots = append(roots, r.Roots[i])
 	}

@@ -40,12 +40,12 @@ func (p part) lacksText(pl *codec.Plan) bool {
 
 // emptySearch finds the empty fields that an UnmarshalBinary might have filled.
 type emptySearch struct {
-	warn    func(string)
-	skipped map[reflect.Type]bool // the types whose method has not run
-	warned  []reflect.Type
-	holders map[[2]*codec.Plan]bool // the results of holdsCode
-	seen    map[visit]int           // the number of visited elements
-	stack   []ownedValue
+	warn     func(string)
+	skipped  map[reflect.Type]bool // the types whose method has not run
+	warned   []reflect.Type
+	withCode map[[2]*codec.Plan]bool // the results of holdsCode
+	seen     map[visit]int           // the number of visited elements
+	stack    []ownedValue
 }
 
 // ownedValue is a part of a value, with the nearest skipped type around it, or nil.
@@ -58,7 +58,7 @@ type ownedValue struct {
 // holdsCode reports whether a type contains a function or an interface, other than through the type
 // outer, which can be nil.
 func (s *emptySearch) holdsCode(pl, outer *codec.Plan) bool {
-	return cached(&s.holders, [2]*codec.Plan{pl, outer}, func() bool {
+	return cached(&s.withCode, [2]*codec.Plan{pl, outer}, func() bool {
 		return (&sentPlanner{exact: true}).isUndeclarable(pl, map[*codec.Plan]bool{outer: true})
 	})
 }

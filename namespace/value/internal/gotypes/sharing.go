@@ -116,7 +116,7 @@ func (c *sharingCheck) search(name string, root reflect.Value) {
 		}
 		switch {
 		case v.Kind() == reflect.Pointer:
-			if c.note(v, by) {
+			if c.checkKeeper(v, by) {
 				add(v.Elem())
 			}
 		case v.Kind() == reflect.Struct && !codec.IsStdPackage(v.Type().PkgPath()):
@@ -131,8 +131,8 @@ func (c *sharingCheck) search(name string, root reflect.Value) {
 	}
 }
 
-// note warns if a pointer has another keeper. It reports whether the pointer is new.
-func (c *sharingCheck) note(pointer reflect.Value, by keeper) bool {
+// checkKeeper warns if a pointer has another keeper. It reports whether the pointer is new.
+func (c *sharingCheck) checkKeeper(pointer reflect.Value, by keeper) bool {
 	target := pointer.Type().Elem()
 	if pointer.IsNil() || target.Size() == 0 || codec.IsStdPackage(target.PkgPath()) {
 		return false

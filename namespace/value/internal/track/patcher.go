@@ -286,7 +286,7 @@ func (p *patcher) rewritePieces(w *codec.PartWriter, s *section) error {
 	return nil
 }
 
-// beginOutput gives the writer a new buffer, with room for a little more than the bytes of some pieces.
+// beginOutput gives the writer a new buffer, with space for a little more than the bytes of some pieces.
 func (p *patcher) beginOutput(w *codec.PartWriter, old []*piece) {
 	const spare = 64
 	size := spare
@@ -298,10 +298,10 @@ func (p *patcher) beginOutput(w *codec.PartWriter, old []*piece) {
 
 // scan returns a scanner for the output of a writer, which belongs to a section.
 func (p *patcher) scan(w *codec.PartWriter, s *section) *scanner {
-	return &scanner{Reader: codec.Reader{Data: w.Bytes()}, outline: p.outline, hash: &p.hash, fresh: true, holder: s.first}
+	return &scanner{Reader: codec.Reader{Data: w.Bytes()}, outline: p.outline, hash: &p.hash, fresh: true, current: s.first}
 }
 
-// replace gives the places of old pieces to their successors, and notes whether these have lost an edge.
+// replace gives the places of old pieces to their successors, and records whether these have lost an edge.
 func (p *patcher) replace(old, now []*piece) {
 	same := len(old) == len(now)
 	for i, x := range now[:min(len(old), len(now))] {

@@ -19,10 +19,10 @@ type scanner struct {
 	hash    *memoryHash
 	fresh   bool // the data is no part of the outline's Data
 
-	holder int   // number of the current object
-	start  int   // offset of the current piece
-	piece  piece // its edges, types and volatility so far
-	pins   pins  // a buffer
+	current int   // number of the current object
+	start   int   // offset of the current piece
+	piece   piece // its edges, types and volatility so far
+	pins    pins  // a buffer
 
 	enclosed int // entries of maps and interfaces around the current value; memoryHash.addDigits does not look into them
 }
@@ -45,7 +45,7 @@ func (s *scanner) objectSections(first, end int) (list []*section) {
 	}
 	for i := first; i < end; i++ {
 		x := &s.outline.Objects[i]
-		s.holder = i
+		s.current = i
 		if !s.smallObject(x) {
 			endSmall(i)
 			list, first = append(list, s.largeObject(x)), i+1
@@ -96,7 +96,7 @@ func isPlainKey(pl *codec.Plan) bool {
 }
 
 func (s *scanner) largeObject(x *codec.Object) *section {
-	large := &section{first: s.holder, end: s.holder + 1, large: true}
+	large := &section{first: s.current, end: s.current + 1, large: true}
 	if x.Form == codec.FormMap {
 		large.pieces, large.watch = s.entryPieces(x.Plan, x.Count), watchMap(x, s.hash)
 	} else {
@@ -269,7 +269,7 @@ func (s *scanner) reference(pl *codec.Plan) {
 		for range steps {
 			first = s.Int()
 		}
-		e := edge{from: int32(s.holder), to: int32(to), skipped: otherPart}
+		e := edge{from: int32(s.current), to: int32(to), skipped: otherPart}
 		isEnd := pl.Kind == codec.Slice && steps <= 1 && s.outline.isArrayOf(to, first+capacity)
 		isWhole := pl.Kind != codec.Slice && tag == codec.TagWhole
 		if isEnd || isWhole {

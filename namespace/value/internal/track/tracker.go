@@ -79,7 +79,7 @@ func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Uni
 	for i, r := range list {
 		list[i] = revision{} // frees its data as soon as that is stored
 		size := len(r.Data) + r.patch.Growth()
-		t.noteWhole(r, reshaped.of(r.Names))
+		t.reportWhole(r, reshaped.of(r.Names))
 		stored := store(r.Unit, r.patch)
 		if r.outline != nil {
 			r.outline.Data = stored[len(stored)-size:]
@@ -106,8 +106,8 @@ func (c causes) of(names []string) (cause changes.Cause) {
 	return cause
 }
 
-// noteWhole tells Notes why all of a revision or a large part of it was encoded. It must precede keep.
-func (t *Tracker) noteWhole(r revision, reshaped changes.Cause) {
+// reportWhole tells Notes why all of a revision or a large part of it was encoded. It must precede keep.
+func (t *Tracker) reportWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:
 		t.Notes.Encoded(name, len(r.Data), changes.Untracked)

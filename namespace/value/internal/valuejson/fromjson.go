@@ -215,7 +215,7 @@ type CommonScalar struct {
 	losesDigits bool
 }
 
-// Add notes the type of an element, and whether a float64 holds its value.
+// Add records the type of an element, and whether a float64 holds its value.
 func (c *CommonScalar) Add(pl *codec.Plan, fitsFloat bool) {
 	isNumber := func(pl *codec.Plan) bool { return pl == IntPlan || pl == FloatPlan }
 	c.losesDigits = c.losesDigits || !fitsFloat

@@ -263,7 +263,7 @@ func (w *Writer) basic(d *codec.TypeDesc) {
 		w.number(w.Float(codec.Float64), 64)
 	case codec.String:
 		text := w.checkText(w.Bytes(w.Count(1)))
-		w.out = plainjson.AppendText(codec.GrowBuffer(w.out, len(text)+len(text)/4), text) // with room for escapes
+		w.out = plainjson.AppendText(codec.GrowBuffer(w.out, len(text)+len(text)/4), text) // with space for escapes
 	case codec.Int, codec.Int16, codec.Int32, codec.Int64:
 		w.out = strconv.AppendInt(w.out, w.Varint(), 10)
 	default:

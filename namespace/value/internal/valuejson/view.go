@@ -165,18 +165,18 @@ func (v *view) number(f float64, bits int) {
 	}
 }
 
-// text writes a string, or its beginning if there is not enough room.
+// text writes a string, or its beginning if there is not enough space.
 func (v *view) text(s string) {
-	room := max(v.lim.MaxBytes-len(v.out), 0)
-	if len(s) <= room {
+	remaining := max(v.lim.MaxBytes-len(v.out), 0)
+	if len(s) <= remaining {
 		v.out = plainjson.AppendText(v.out, s)
 		return
 	}
-	for room > 0 && !utf8.RuneStart(s[room]) {
-		room--
+	for remaining > 0 && !utf8.RuneStart(s[remaining]) {
+		remaining--
 	}
 	v.put(`{"$string":`)
-	v.out = plainjson.AppendText(v.out, s[:room])
+	v.out = plainjson.AppendText(v.out, s[:remaining])
 	v.put(`,"$truncated":true}`)
 }
 
@@ -229,8 +229,8 @@ func (v *view) list(t, n int, path string, depth int) {
 var errorStructs = map[string]bool{"errors.errorString": true, "fmt.wrapError": true, "fmt.wrapErrors": true}
 
 func (v *view) base64(b []byte) {
-	if room := max(v.lim.MaxBytes-len(v.out), 0) / 4 * 3; len(b) > room {
-		v.put(`{"$base64":"` + base64.StdEncoding.EncodeToString(b[:room]) + `","$truncated":true}`)
+	if remaining := max(v.lim.MaxBytes-len(v.out), 0) / 4 * 3; len(b) > remaining {
+		v.put(`{"$base64":"` + base64.StdEncoding.EncodeToString(b[:remaining]) + `","$truncated":true}`)
 		return
 	}
 	v.put(`"` + base64.StdEncoding.EncodeToString(b) + `"`)

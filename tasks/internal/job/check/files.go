@@ -114,14 +114,14 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel,
 	return p, entries, cargo.Content{Grants: m.Grants}.CheckGrants(entries)
 }
 
-// checkRoom returns ErrLimit if the farm cannot store the files that the job does not have yet.
-func (m *Plan) checkRoom(ctx context.Context) error {
+// checkSpace returns ErrLimit if the farm cannot store the files that the job does not have yet.
+func (m *Plan) checkSpace(ctx context.Context) error {
 	if m.Listed == nil && len(m.Attachments.Parcels) == 0 {
 		return nil
 	}
 	var bytes int64
 	var stored []int64
-	if m.Listed != nil && !m.Reuse { // a reused input needs no room
+	if m.Listed != nil && !m.Reuse { // a reused input needs no space
 		stored = m.Listed.stored
 	}
 	switch job, err := m.farm.Job(ctx, m.ID); {
@@ -130,14 +130,14 @@ func (m *Plan) checkRoom(ctx context.Context) error {
 	case !errors.Is(err, conn.ErrNotFound):
 		return err
 	default:
-		if bytes, err = m.farm.Cargo.RoomFor(ctx, m.Attachments.Parcels); err != nil {
+		if bytes, err = m.farm.Cargo.MissingBytes(ctx, m.Attachments.Parcels); err != nil {
 			return err
 		}
 	}
 	for _, n := range stored {
 		bytes += n
 	}
-	return m.farm.Cargo.CheckRoom(ctx, bytes)
+	return m.farm.Cargo.CheckSpace(ctx, bytes)
 }
 
 // chooseAttributes decides whether the files of a map keep their attributes. A continued job keeps its choice, because its

@@ -162,7 +162,7 @@ func FitCall(ctx context.Context, farm *conn.Conn, p *cargo.Program, w *api.Work
 	return err
 }
 
-// setFitted gives a task its fitted inputs. It reports false if the task has no room for the original inputs too.
+// setFitted gives a task its fitted inputs. It reports false if the task has no space for the original inputs too.
 func setFitted(w *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
 	if slices.EqualFunc(w.Inputs, fitted, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
 		return true

@@ -58,13 +58,13 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	if _, err := m.checkCode(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.checkRoom(ctx); err != nil {
+	if err := m.checkSpace(ctx); err != nil {
 		return nil, err
 	}
 	return m, m.choosePlain(ctx)
 }
 
-// Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for room.
+// Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for space.
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
 	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
 	if err := m.checkOptions(ctx); err != nil {

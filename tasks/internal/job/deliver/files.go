@@ -40,7 +40,7 @@ type destination interface {
 
 // runWithFiles passes the results of a source to yield, each after its files. Another goroutine reads ahead.
 func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield) (more bool, err error) {
-	s := &saver{farm: d.farm, dir: d.dir, ends: make(chan read.Result, savedResults), room: semaphore.NewWeighted(waitingValues), complete: make(chan struct{})}
+	s := &saver{farm: d.farm, dir: d.dir, ends: make(chan read.Result, savedResults), credit: semaphore.NewWeighted(waitingValues), complete: make(chan struct{})}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	sourceEnded := make(chan error, 1)
@@ -63,10 +63,10 @@ func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield)
 
 // saver writes the files of results into a folder, while further results arrive.
 type saver struct {
-	farm record.Farm
-	dir  destination
-	ends chan read.Result
-	room *semaphore.Weighted // for the values of results
+	farm   record.Farm
+	dir    destination
+	ends   chan read.Result
+	credit *semaphore.Weighted // for the values of results
 
 	complete     chan struct{} // closed after the last result
 	nextDownload time.Time
@@ -79,14 +79,14 @@ func weight(x *read.Result) int64 {
 	return int64(min(len(x.Value)+len(x.Input)+len(x.Stderr), waitingValues))
 }
 
-// takeAll reads all results of a source, as far ahead as there is room.
+// takeAll reads all results of a source, as far ahead as there is credit.
 func (s *saver) takeAll(ctx context.Context, source Source) error {
 	for {
 		x, err := source.Next(ctx)
 		if x == nil {
 			return err
 		}
-		if s.room.Acquire(ctx, weight(x)) != nil {
+		if s.credit.Acquire(ctx, weight(x)) != nil {
 			return conn.ContextError(ctx)
 		}
 		select {
@@ -118,7 +118,7 @@ func (s *saver) run(ctx context.Context, yield Yield) (more bool, err error) {
 			if !yield(x, files) {
 				return false, nil
 			}
-			s.room.Release(weight(x))
+			s.credit.Release(weight(x))
 		}
 		if err != nil {
 			return true, err

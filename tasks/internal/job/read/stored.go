@@ -53,7 +53,7 @@ func (s *Stored) explainMissing(ctx context.Context, first uint64) (err error) {
 	}
 	sealedWithMore := s.job.State != "open" && s.hasMore(first)
 	if submitted || sealedWithMore {
-		return record.Explain(s.job.Incomplete, fmt.Errorf("%w: farm does not have the task of input %d: it has expired, or the job is no map", conn.ErrNotFound, first))
+		return record.Explain(s.job.Incomplete, fmt.Errorf("%w: farm does not have the task of input %d: it has expired, or the job is not a map", conn.ErrNotFound, first))
 	}
 	return record.Incomplete(s.job.Incomplete)
 }

@@ -58,11 +58,11 @@ func (j *Job) newBatcher(progress *Progress) *batcher {
 	if b.pace.chunk == 1 && j.plan.Kind.Has(kinds.Bundles) {
 		b.pages = j.farm.Pages(j.plan.ID)
 	}
-	room := check.MaxTaskBytes
+	remaining := check.MaxTaskBytes
 	for name, value := range j.plan.Args {
-		room -= len(name) + len(value)
+		remaining -= len(name) + len(value)
 	}
-	b.maxBytes = max(min(room, describe.MaxChunkBytes), 1)
+	b.maxBytes = max(min(remaining, describe.MaxChunkBytes), 1)
 	return b
 }
 

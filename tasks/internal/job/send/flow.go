@@ -66,8 +66,8 @@ func (f *flow) remove(bytes int) {
 	f.signal()
 }
 
-// noteEnded tells the flow that at least this number of tasks has ended.
-func (f *flow) noteEnded(tasks int) {
+// recordEnded tells the flow that at least this number of tasks has ended.
+func (f *flow) recordEnded(tasks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ended = max(f.ended, tasks)

@@ -16,14 +16,14 @@ import (
 
 // Some tools need their output folder, and others create it and refuse an existing one. After the first job, ResultOptions.OutDir
 // has that folder in both cases. So the user's cache folder remembers which folders a program has created itself.
-// Without that note a run gets the folder, and its worker explains a failure.
+// Without that memo a run gets the folder, and its worker explains a failure.
 
-// maxFolderNotes is the number of notes in the cache.
-const maxFolderNotes = 1024
+// maxFolderMemos is the number of memos in the cache.
+const maxFolderMemos = 1024
 
-func folderNotes() usercache.Folder { return usercache.Folder{Name: "folders", Files: maxFolderNotes} }
+func folderMemos() usercache.Folder { return usercache.Folder{Name: "folders", Files: maxFolderMemos} }
 
-// ownFolders is the note about one program and one ResultOptions.OutDir. Its errors do not matter.
+// ownFolders is the memo about one program and one ResultOptions.OutDir. Its errors do not matter.
 type ownFolders struct {
 	path  string // empty if there is no cache
 	names map[string]bool
@@ -51,13 +51,13 @@ func readOwnFolders(outDir, program string) *ownFolders {
 		return o
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q", dir, program))
-	o.path = folderNotes().Path(hex.EncodeToString(key[:]))
-	note, err := os.Open(o.path)
+	o.path = folderMemos().Path(hex.EncodeToString(key[:]))
+	memo, err := os.Open(o.path)
 	if err != nil {
 		return o
 	}
-	defer note.Close()
-	for d := json.NewDecoder(note); ; {
+	defer memo.Close()
+	for d := json.NewDecoder(memo); ; {
 		var name string
 		if d.Decode(&name) != nil {
 			return o
@@ -66,18 +66,18 @@ func readOwnFolders(outDir, program string) *ownFolders {
 	}
 }
 
-// add notes that the program runs without a folder. It writes at once, because a client can die after the first files.
+// add records that the program runs without a folder. It writes at once, because a client can die after the first files.
 func (o *ownFolders) add(name string) {
 	if o.path == "" || o.names[name] || len(o.names) >= maxKnownFolders {
 		return
 	}
 	if len(o.names) == 0 {
-		folderNotes().MakeRoom()
+		folderMemos().Prune()
 	}
 	o.names[name] = true
-	if note, err := os.OpenFile(o.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
-		_ = json.NewEncoder(note).Encode(name)
-		_ = note.Close()
+	if memo, err := os.OpenFile(o.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err == nil {
+		_ = json.NewEncoder(memo).Encode(name)
+		_ = memo.Close()
 	}
 }
 

@@ -79,8 +79,8 @@ func (p *pacer) growBlindly(tasks int) {
 	}
 }
 
-// noteExisting lets new batches begin with the size of one that the continued job has.
-func (p *pacer) noteExisting(inputs int) {
+// learnFromExisting lets new batches begin with the size of one that the continued job has.
+func (p *pacer) learnFromExisting(inputs int) {
 	if p.chunk == 0 {
 		p.batchSize.Store(max(p.batchSize.Load(), int64(min(inputs, describe.MaxChunk))))
 	}
@@ -106,13 +106,13 @@ type round struct {
 	inputs     int           // number of inputs that took covers
 }
 
-// noteArrival learns from the result of a task, which was submitted with the given number of inputs.
-func (p *pacer) noteArrival(t *api.Task, inputs int) {
+// learnFromResult learns from the result of a task, which was submitted with the given number of inputs.
+func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	g := &p.growth
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.arrived++
-	p.flow.noteEnded(g.arrived)
+	p.flow.recordEnded(g.arrived)
 	if n := len(t.GetResults()); n > 0 && n < inputs { // farm has divided the task
 		inputs = n
 		g.trials = false
@@ -142,11 +142,11 @@ func resultBytes(t *api.Task) int64 {
 	return n
 }
 
-// noteProgress learns from the job's record, which also counts the tasks whose results the map does not await yet.
-func (p *pacer) noteProgress(job *api.Job) {
+// learnFromJob learns from the job's record, which also counts the tasks whose results the map does not await yet.
+func (p *pacer) learnFromJob(job *api.Job) {
 	p.growth.mu.Lock()
 	defer p.growth.mu.Unlock()
-	p.flow.noteEnded(int(job.GetSucceeded() + job.GetFailed()))
+	p.flow.recordEnded(int(job.GetSucceeded() + job.GetFailed()))
 	p.progress.doneInFarm.Store(max(p.progress.doneInFarm.Load(), int64(job.GetDone())))
 	if job.GetFailed() > 0 {
 		p.growth.trials = false

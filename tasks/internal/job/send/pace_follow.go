@@ -35,7 +35,7 @@ func (p *pacer) followJob(ctx context.Context) {
 			continue
 		}
 		job := r.GetJob()
-		p.noteProgress(job)
+		p.learnFromJob(job)
 		width := p.flow.width()
 		switch n := job.GetSucceeded() + job.GetFailed(); {
 		case n > ended:

@@ -26,7 +26,7 @@ func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials boo
 			sizes = append(sizes, int(n))
 			time.Sleep((time.Duration(n)*each + between) / slots) // on the clock of synctest
 			m.progress.completed.Add(n)
-			m.noteArrival(&api.Task{State: record.Succeeded, Took: n * int64(each)}, int(n))
+			m.learnFromResult(&api.Task{State: record.Succeeded, Took: n * int64(each)}, int(n))
 		}
 	})
 	return sizes

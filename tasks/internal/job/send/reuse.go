@@ -98,7 +98,7 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 		}
 	}
 	if b.plan.Supplied != nil && b.plan.Reuse {
-		if err := b.noteUnfollowed(msg.Work); err != nil {
+		if err := b.recordUnfollowed(msg.Work); err != nil {
 			return err
 		}
 	}
@@ -136,8 +136,8 @@ func (f *firstNames) add(found []string) {
 	}
 }
 
-// noteUnfollowed keeps the absolute paths and programs of a command, for a map that must not look at files.
-func (b *batcher) noteUnfollowed(w *api.Work) error {
+// recordUnfollowed keeps the absolute paths and programs of a command, for a map that must not look at files.
+func (b *batcher) recordUnfollowed(w *api.Work) error {
 	args := slices.Concat(w.Argv, slices.Sorted(maps.Values(b.plan.Env)))
 	if b.plan.Shell || b.plan.Bash { // the user has not named the shell
 		args = args[1:]
@@ -193,7 +193,7 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	}
 	change, err := j.findChange(ctx)
 	if change != "" { // another input can have written that file
-		if err := j.noteUses(ctx); err != nil {
+		if err := j.recordUses(ctx); err != nil {
 			return err
 		}
 		change, err = j.findChange(ctx)
@@ -228,12 +228,12 @@ func (j *Job) findChange(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-func (j *Job) noteUses(ctx context.Context) error {
+func (j *Job) recordUses(ctx context.Context) error {
 	for task, err := range j.lastTasks(ctx) {
 		if err != nil {
 			return err
 		}
-		j.finder.NoteUses(task.Task)
+		j.finder.RecordUses(task.Task)
 	}
 	return nil
 }
@@ -293,7 +293,7 @@ func (j *Job) doubts() (sentences []string) {
 	return sentences
 }
 
-// CompareShared notes a doubt if a file has changed on which a reused result can depend, after the map has stopped reading results.
+// CompareShared records a doubt if a file has changed on which a reused result can depend, after the map has stopped reading results.
 func (j *Job) CompareShared(ctx context.Context) {
 	if j.finder == nil || j.change != "" {
 		return
@@ -308,7 +308,7 @@ func (j *Job) CompareShared(ctx context.Context) {
 	}
 }
 
-// DoubtReused notes a doubt about the reused results of a job that goes on without its client, which therefore cannot call
+// DoubtReused records a doubt about the reused results of a job that goes on without its client, which therefore cannot call
 // CompareShared at the end.
 func (j *Job) DoubtReused(sealed record.Job) {
 	if sealed.Reused == 0 || j.change != "" {

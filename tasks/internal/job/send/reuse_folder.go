@@ -94,7 +94,7 @@ func (j *Job) keptTasks(ctx context.Context, id string) iter.Seq2[*api.Task, err
 }
 
 // LeaveFolder records what the job has done in the current folder, after the map has stopped reading results or has handed
-// the job over. It notes doubts about the results that the map has not computed.
+// the job over. It records doubts about the results that the map has not computed.
 func (j *Job) LeaveFolder(ctx context.Context) {
 	hasFolders := j.finder != nil && j.finder.HasFolders() && !j.plan.Detached
 	if j.visit == nil && !hasFolders {
@@ -122,7 +122,7 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 	}
 }
 
-// doubtAppending notes a doubt if a new job with Reuse adds rows to a file that can have them already.
+// doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them already.
 func (j *Job) doubtAppending(job record.Job) {
 	if j.finder == nil || j.opened.Total > 0 {
 		return

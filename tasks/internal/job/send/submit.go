@@ -23,7 +23,7 @@ func (s streaming) add(ctx context.Context) error {
 		if err := s.await(ctx); err != nil {
 			return err
 		}
-		s.pace.noteExisting(len(s.batch))
+		s.pace.learnFromExisting(len(s.batch))
 	}
 	if s.refused.Load() {
 		return record.ErrStopped

@@ -16,8 +16,8 @@ import (
 // window awaits the oldest tasks of a map, and returns them in the order of their inputs. These rules always hold:
 //
 //   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm divides a
-//     task, its rest becomes the first element of awaited.
-//   - flow limits the tasks that are submitted and not consumed. sent has room for all of them, so add never waits.
+//     task, its remainder becomes the first element of awaited.
+//   - flow limits the tasks that are submitted and not consumed. sent has space for all of them, so add never waits.
 //   - The results of at most flow.maxAwaited tasks are requested at once. The others stay in the farm, so a slow
 //     consumer costs the client little memory.
 type window struct {
@@ -32,16 +32,16 @@ type window struct {
 
 // mapTask is one submitted task of a map, with one batch of inputs.
 type mapTask struct {
-	id      string
-	first   uint64
-	n       int
-	size    int
-	inputs  []json.RawMessage // only with Map.KeepInputs
-	isRest  bool              // it has the later inputs of a divided task
-	counted bool              // all its inputs count as done
-	acked   chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
-	done    chan mapTaskEnd
-	call    *conn.Call // call that waits for the result; nil before it is made
+	id          string
+	first       uint64
+	n           int
+	size        int
+	inputs      []json.RawMessage // only with Map.KeepInputs
+	isRemainder bool              // it has the later inputs of a divided task
+	counted     bool              // all its inputs count as done
+	acked       chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
+	done        chan mapTaskEnd
+	call        *conn.Call // call that waits for the result; nil before it is made
 }
 
 type mapTaskEnd struct {
@@ -124,9 +124,9 @@ func (w *window) leaveCurrent(ctx context.Context, position uint64) error {
 	case n > task.n:
 		return fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", conn.ErrConflict, task.id, n, task.n)
 	case n < task.n: // farm has divided the task, and the next part has the following input
-		rest := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], isRest: true, counted: task.counted, done: task.done}
-		w.awaited = slices.Insert(w.awaited, 0, rest)
-		return w.requestResult(ctx, rest)
+		remainder := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], isRemainder: true, counted: task.counted, done: task.done}
+		w.awaited = slices.Insert(w.awaited, 0, remainder)
+		return w.requestResult(ctx, remainder)
 	}
 	w.flow.remove(task.size)
 	return nil
@@ -162,8 +162,8 @@ func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 			return
 		}
 		w.countDone(task, len(r.GetTask().GetResults()))
-		if !task.isRest {
-			w.noteArrival(r.GetTask(), task.n)
+		if !task.isRemainder {
+			w.learnFromResult(r.GetTask(), task.n)
 		}
 		task.done <- mapTaskEnd{r.GetTask(), nil}
 	}

@@ -87,7 +87,7 @@ func (g *generator) qualified(pkg, name string) string {
 	return g.imports[pkg] + "." + name
 }
 
-// typeName returns the expression for a type. It notes the wrappers that the file must declare.
+// typeName returns the expression for a type. It records the wrappers that the file must declare.
 func (g *generator) typeName(t reflect.Type) string {
 	switch {
 	case strings.HasPrefix(t.Name(), "_"):

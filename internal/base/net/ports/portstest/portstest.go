@@ -25,7 +25,7 @@ func Reserve(t testing.TB, n int) []string {
 // random ports, in a block that other calls avoid. n must be below 100.
 func Unclaimed(t testing.TB, n int) []string {
 	t.Helper()
-	const first, block = 8200, 200 // a block also has room for the HTTP ports of local farms
+	const first, block = 8200, 200 // a block also has space for the HTTP ports of local farms
 	var owner ports.Claim
 	t.Cleanup(owner.Release)
 	for base := first; base < ports.Low; base += block {

@@ -25,7 +25,7 @@ func (h *Hoard) Use(mib int) int {
 }
 `
 
-// Such a program does not announce the end of its loading, so the room for loading would let a runaway method take the machine.
+// Such a program does not announce the end of its loading, so the supplement for loading would let a runaway method take the machine.
 func TestReleasedMethodKeepsItsMemoryLimit(t *testing.T) {
 	needConfinement(t)
 	old, dir := releaseBinary(t, released.Level6), t.TempDir()

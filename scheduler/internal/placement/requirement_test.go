@@ -10,25 +10,25 @@ import (
 	"farm/internal/resources"
 )
 
-// ---- the part of the model for requests ----
+// ---- the part of the model for requirements ----
 
-func (t *modelTask) asks() bool    { return !t.Request.None() || t.Request.Duration > 0 }
-func (t *modelTask) counted() bool { return len(t.Request.Counted) > 0 }
+func (t *modelTask) asks() bool    { return !t.Requirement.None() || t.Requirement.Duration > 0 }
+func (t *modelTask) counted() bool { return len(t.Requirement.Counted) > 0 }
 
 func (m *model) reserves(t *modelTask) bool {
 	return slices.ContainsFunc(m.workers, func(w *modelWorker) bool { return m.reserved[w] == t })
 }
 
 func (m *model) outlives(w *modelWorker, t *modelTask) bool {
-	return t.Request.Duration == 0 || w.offers.Ends == 0 || w.offers.Ends-m.now >= t.Request.Duration+EndMargin
+	return t.Requirement.Duration == 0 || w.offers.Ends == 0 || w.offers.Ends-m.now >= t.Requirement.Duration+EndMargin
 }
 
 // serves reports whether an empty worker would take a task.
 func (m *model) serves(w *modelWorker, t *modelTask) bool {
-	return suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 && w.offers.Covers(t.Request.Amounts) && m.outlives(w, t)
+	return suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 && w.offers.Covers(t.Requirement.Amounts) && m.outlives(w, t)
 }
 
-// fits reports whether requests, reservations and the offer let a worker take a task.
+// fits reports whether requirements, reservations and the offer let a worker take a task.
 func (m *model) fits(w *modelWorker, t *modelTask) bool {
 	all := append(m.where(func(o *modelTask) bool { return o.worker == w }), t)
 	if r := m.reserved[w]; r != nil && (!r.counted() || t.counted()) {
@@ -40,7 +40,7 @@ func (m *model) fits(w *modelWorker, t *modelTask) bool {
 		return true
 	}
 	share, slots := resources.Share(w.offers.Amounts, int(w.capacity.Slots)), map[uint64]bool{}
-	var used resources.Room
+	var used resources.Capacity
 	n, counted := uint32(0), map[string]uint32{}
 	for _, o := range all {
 		if o.booked() && slots[o.slot] {
@@ -48,10 +48,10 @@ func (m *model) fits(w *modelWorker, t *modelTask) bool {
 		}
 		slots[o.slot] = slots[o.slot] || o.booked()
 		n++
-		used.CPU += cmp.Or(int64(o.Request.CPUs)*resources.WholeCPU, share.CPU)
-		used.Memory += cmp.Or(o.Request.Memory, share.Memory)
-		for name := range t.Request.Counted {
-			counted[name] += o.Request.Counted[name]
+		used.CPU += cmp.Or(int64(o.Requirement.CPUs)*resources.WholeCPU, share.CPU)
+		used.Memory += cmp.Or(o.Requirement.Memory, share.Memory)
+		for name := range t.Requirement.Counted {
+			counted[name] += o.Requirement.Counted[name]
 		}
 	}
 	return n <= w.capacity.Slots && used.CPU <= int64(w.offers.CPUs)*resources.WholeCPU && used.Memory <= w.offers.Memory &&
@@ -79,7 +79,7 @@ func (m *model) toReserve(t *modelTask) (best *modelWorker) {
 	}
 	for _, w := range m.workers {
 		r := m.reserved[w]
-		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && r.Share == t.Share && slices.Equal(r.Needs, t.Needs) && r.Request.Key() == t.Request.Key() {
+		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && r.Share == t.Share && slices.Equal(r.Needs, t.Needs) && r.Requirement.Key() == t.Requirement.Key() {
 			return nil
 		}
 		if suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 {
@@ -98,14 +98,14 @@ func (m *model) toReserve(t *modelTask) (best *modelWorker) {
 	return best
 }
 
-// wanted reports whether a candidate with a request could use a worker.
+// wanted reports whether a candidate with a requirement could use a worker.
 func (m *model) wanted(w *modelWorker) bool {
 	return slices.ContainsFunc(m.tasks, func(t *modelTask) bool { return t.candidate && t.asks() && m.obstacle(t) == NoWorker && m.serves(w, t) })
 }
 
 // nextUnserved returns the next time at which a task loses its last worker, or 0.
 func (m *model) nextUnserved() (at int64) {
-	for _, t := range m.where(func(t *modelTask) bool { return t.Request.Duration > 0 }) {
+	for _, t := range m.where(func(t *modelTask) bool { return t.Requirement.Duration > 0 }) {
 		end := int64(0)
 		for _, w := range m.workers {
 			if m.serves(w, t) {
@@ -113,7 +113,7 @@ func (m *model) nextUnserved() (at int64) {
 			}
 		}
 		if end > 0 && end < math.MaxInt64 {
-			end -= t.Request.Duration + EndMargin - 1
+			end -= t.Requirement.Duration + EndMargin - 1
 			at = min(cmp.Or(at, end), end)
 		}
 	}
@@ -128,8 +128,8 @@ func (d *driver) drawAmounts(most uint32) resources.Amounts {
 	return a
 }
 
-func (d *driver) drawRequest() Request {
-	return Request{d.drawAmounts(2), d.rnd.Int64N(4) / 2 * 5 * second}
+func (d *driver) drawRequirement() Requirement {
+	return Requirement{d.drawAmounts(2), d.rnd.Int64N(4) / 2 * 5 * second}
 }
 
 func (d *driver) drawOffer(w *modelWorker) {
@@ -159,24 +159,24 @@ func (d *driver) followReservation(t *modelTask) error {
 	return nil
 }
 
-// checkRequests checks the indexes, and that nothing remains of a round or of requests without tasks.
-func checkRequests(p *Placement) error {
-	subqueues := map[*request]int{}
+// checkRequirements checks the indexes, and that nothing remains of a round or of requirements without tasks.
+func checkRequirements(p *Placement) error {
+	subqueues := map[*requirement]int{}
 	for at := range p.subqueues {
-		subqueues[at.request]++
+		subqueues[at.requirement]++
 	}
-	keyed := map[*request]bool{}
+	keyed := map[*requirement]bool{}
 	for at := range p.buckets {
-		if at.key != nil && at.subqueue.request != nil {
-			keyed[at.subqueue.request] = true
+		if at.key != nil && at.subqueue.requirement != nil {
+			keyed[at.subqueue.requirement] = true
 		}
 	}
-	if p.Requests(true) != len(keyed) {
-		return fmt.Errorf("tasks with keys have %d requests, counted %d", len(keyed), p.Requests(true))
+	if p.Requirements(true) != len(keyed) {
+		return fmt.Errorf("tasks with keys have %d requests, counted %d", len(keyed), p.Requirements(true))
 	}
-	for _, r := range p.requests {
+	for _, r := range p.requirements {
 		if r.subqueues == 0 || r.subqueues != subqueues[r] {
-			return fmt.Errorf("the request %v has %d subqueues, counted %d", r.Request, subqueues[r], r.subqueues)
+			return fmt.Errorf("the request %v has %d subqueues, counted %d", r.Requirement, subqueues[r], r.subqueues)
 		}
 	}
 	for i, g := range p.groups {
@@ -207,7 +207,7 @@ func TestReservationsAreFew(t *testing.T) {
 	}
 	p.UpdateServed()
 	for i := range 100 {
-		addTask(p, uint64(100+i), Demand{Request: Request{Amounts: resources.Amounts{CPUs: 2, Memory: int64(1+i) * resources.GiB}}})
+		addTask(p, uint64(100+i), Demand{Requirement: Requirement{Amounts: resources.Amounts{CPUs: 2, Memory: int64(1+i) * resources.GiB}}})
 		addTask(p, uint64(200+i), Demand{})
 	}
 	started := 0
@@ -219,11 +219,11 @@ func TestReservationsAreFew(t *testing.T) {
 	}
 }
 
-// The index of a group goes away when no request uses it.
+// The index of a group goes away when no requirement uses it.
 func TestUnusedIndexIsDropped(t *testing.T) {
 	p := New(newMemoryStore())
 	w := addWorker(p, "w", Capacity{Slots: 1})
-	x := addTask(p, 1, Demand{Request: Request{Duration: second}})
+	x := addTask(p, 1, Demand{Requirement: Requirement{Duration: second}})
 	p.Release(*start(p, Preference{}), 0)
 	p.Leave(x)
 	for range minUnused + 1 {

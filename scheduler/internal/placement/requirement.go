@@ -9,13 +9,13 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// Request is what a task asks of its worker, besides a slot and its needs.
-type Request struct {
+// Requirement is what a task asks of its worker, besides a slot and its needs.
+type Requirement struct {
 	resources.Amounts
 	Duration int64 // nanoseconds for which the worker must still live
 }
 
-// Offer is what a worker has for requests.
+// Offer is what a worker has for requirements.
 type Offer struct {
 	resources.Amounts
 	Ends int64 // log time at which the worker ends; 0: never
@@ -25,29 +25,29 @@ type Offer struct {
 // to the worker, which would return a task that has become too long.
 const EndMargin = int64(1e9)
 
-// RequestKey is the same for equal requests. The empty request has the zero value.
-type RequestKey struct {
+// RequirementKey is the same for equal requirements. The empty requirement has the zero value.
+type RequirementKey struct {
 	cpus             uint32
 	memory, duration int64
 	counted          string
 }
 
-// Key returns the key of the request.
-func (r *Request) Key() RequestKey {
-	return RequestKey{r.CPUs, r.Memory, r.Duration, strings.Join(resources.FormatCounted(r.Counted), ",")}
+// Key returns the key of the requirement.
+func (r *Requirement) Key() RequirementKey {
+	return RequirementKey{r.CPUs, r.Memory, r.Duration, strings.Join(resources.FormatCounted(r.Counted), ",")}
 }
 
-// request is a Request that live tasks have.
-type request struct {
-	Request
-	key       RequestKey
+// requirement is a Requirement that live tasks have.
+type requirement struct {
+	Requirement
+	key       RequirementKey
 	class     class
 	least     extent // see needs; without the end
 	subqueues int
 	keyed     int // buckets with a key
 }
 
-// class divides the requests into those without and with counted resources.
+// class divides the requirements into those without and with counted resources.
 type class uint8
 
 const (
@@ -56,54 +56,54 @@ const (
 	classes
 )
 
-// nothing is the request of tasks that have none.
-var nothing = &request{}
+// nothing is the requirement of tasks that have none.
+var nothing = &requirement{}
 
-// Requests returns the number of different requests of live tasks, without the empty one. With keyed, only tasks
+// Requirements returns the number of different requirements of live tasks, without the empty one. With keyed, only tasks
 // with a key count.
-func (p *Placement) Requests(keyed bool) int {
+func (p *Placement) Requirements(keyed bool) int {
 	if keyed {
-		return p.keyedRequests
+		return p.keyedRequirements
 	}
-	return len(p.requests)
+	return len(p.requirements)
 }
 
-// HasRequest reports whether Requests counts a request.
-func (p *Placement) HasRequest(key RequestKey, keyed bool) bool {
-	r := p.requests[key]
+// HasRequirement reports whether Requirements counts a requirement.
+func (p *Placement) HasRequirement(key RequirementKey, keyed bool) bool {
+	r := p.requirements[key]
 	return r != nil && (!keyed || r.keyed > 0)
 }
 
-// countKeyed adds by to the buckets with a key that have a request, which can be nil.
-func (p *Placement) countKeyed(r *request, by int) {
+// countKeyed adds by to the buckets with a key that have a requirement, which can be nil.
+func (p *Placement) countKeyed(r *requirement, by int) {
 	if r != nil {
-		p.keyedRequests += min(r.keyed+by, 1) - min(r.keyed, 1)
+		p.keyedRequirements += min(r.keyed+by, 1) - min(r.keyed, 1)
 		r.keyed += by
 	}
 }
 
-// openRequest returns the shared form of a request, or nil for the empty one.
-func (p *Placement) openRequest(r *Request) *request {
+// openRequirement returns the shared form of a requirement, or nil for the empty one.
+func (p *Placement) openRequirement(r *Requirement) *requirement {
 	if r.Duration == 0 && r.None() {
 		return nil
 	}
 	key := r.Key()
-	x := p.requests[key]
+	x := p.requirements[key]
 	if x == nil {
-		x = &request{Request: *r, key: key, least: extent{int64(r.CPUs) * resources.WholeCPU, r.Memory, 0, r.Units(), 0}}
+		x = &requirement{Requirement: *r, key: key, least: extent{int64(r.CPUs) * resources.WholeCPU, r.Memory, 0, r.Units(), 0}}
 		if r.Memory > 0 {
 			x.least[spareMemoryAxis] = math.MinInt64
 		}
 		if len(r.Counted) > 0 {
 			x.class = counted
 		}
-		p.requests[key] = x
+		p.requirements[key] = x
 	}
 	return x
 }
 
 // needs returns the extent that a worker must have at least.
-func (r *request) needs(now int64) extent {
+func (r *requirement) needs(now int64) extent {
 	e := r.least
 	if r.Duration > 0 {
 		e[endAxis] = now + r.Duration + EndMargin
@@ -111,15 +111,15 @@ func (r *request) needs(now int64) extent {
 	return e
 }
 
-// request returns the request of a task that has joined.
-func (t *Task) request() *request {
-	if r := t.bucket.subqueue.request; r != nil {
+// requirement returns the requirement of a task that has joined.
+func (t *Task) requirement() *requirement {
+	if r := t.bucket.subqueue.requirement; r != nil {
 		return r
 	}
 	return nothing
 }
 
-// ---- which worker has room ----
+// ---- which worker has capacity ----
 
 // end returns the time at which the worker ends.
 func (w *Worker) end() int64 {
@@ -129,12 +129,12 @@ func (w *Worker) end() int64 {
 	return w.offer.Ends
 }
 
-func (w *Worker) outlives(r *request, now int64) bool {
+func (w *Worker) outlives(r *requirement, now int64) bool {
 	return r.Duration == 0 || now+r.Duration+EndMargin <= w.end()
 }
 
-// serves reports whether the worker could take a task with the request if it were empty.
-func (w *Worker) serves(r *request, now int64) bool {
+// serves reports whether the worker could take a task with the requirement if it were empty.
+func (w *Worker) serves(r *requirement, now int64) bool {
 	return w.takes() && w.outlives(r, now) && w.offer.Covers(r.Amounts)
 }
 
@@ -146,58 +146,58 @@ func (w *Worker) hasSlot() bool {
 	return w.accepts() && w.freeSlots() > 0
 }
 
-// canStart reports whether a task with the request could start on the worker at once.
-func (w *Worker) canStart(r *request, now int64) bool {
+// canStart reports whether a task with the requirement could start on the worker at once.
+func (w *Worker) canStart(r *requirement, now int64) bool {
 	return w.hasSlot() && (w.reserved == nil || r.class == uncounted) && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
 }
 
-// gains has the last workers that may have gained room. A subqueue for which no worker had room only needs
+// gains has the last workers that may have gained capacity. A subqueue for which no worker had capacity only needs
 // to examine those that have followed. That saves time, and influences no decision.
 type gains struct {
 	workers [64]*Worker
 	count   int
 }
 
-// noteGain must follow each change that can give a worker room for a request.
-func (p *Placement) noteGain(w *Worker) {
-	if g := &p.gains; len(p.requests) > 0 {
+// recordGain must follow each change that can give a worker capacity for a requirement.
+func (p *Placement) recordGain(w *Worker) {
+	if g := &p.gains; len(p.requirements) > 0 {
 		g.workers[g.count%len(g.workers)] = w
 		g.count++
 	}
 }
 
-// firstWithRoom returns the first worker by ID on which a task of a subqueue with a request can start, or nil.
+// firstWithCapacity returns the first worker by ID on which a task of a subqueue with a requirement can start, or nil.
 // Such tasks fill one worker after the other, so that others stay free for large ones.
-func (p *Placement) firstWithRoom(sub *subqueue) (w *Worker) {
-	g, r := sub.needs.group, sub.request
+func (p *Placement) firstWithCapacity(sub *subqueue) (w *Worker) {
+	g, r := sub.needs.group, sub.requirement
 	index, needs := g.openIndex(), r.needs(p.now)
-	if index.root().free.covers(&needs) && p.mayHaveRoom(sub) {
+	if index.root().free.covers(&needs) && p.mayHaveCapacity(sub) {
 		w = index.firstFree(1, &needs, r, p.now)
 	}
-	sub.noRoom, sub.noRoomAt = w == nil, p.gains.count
+	sub.noCapacity, sub.noCapacityAt = w == nil, p.gains.count
 	return w
 }
 
-func (p *Placement) mayHaveRoom(sub *subqueue) bool {
+func (p *Placement) mayHaveCapacity(sub *subqueue) bool {
 	g := &p.gains
-	if !sub.noRoom || g.count-sub.noRoomAt > len(g.workers) {
+	if !sub.noCapacity || g.count-sub.noCapacityAt > len(g.workers) {
 		return true
 	}
-	for i := sub.noRoomAt; i < g.count; i++ {
-		if w := g.workers[i%len(g.workers)]; w.canStart(sub.request, p.now) && sub.needs.group.has(w) {
+	for i := sub.noCapacityAt; i < g.count; i++ {
+		if w := g.workers[i%len(g.workers)]; w.canStart(sub.requirement, p.now) && sub.needs.group.has(w) {
 			return true
 		}
 	}
 	return false
 }
 
-// chooseFor is like workerGroup.chooseWorker for a subqueue with a request.
+// chooseFor is like workerGroup.chooseWorker for a subqueue with a requirement.
 func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
-	g, canStart := sub.needs.group, func(w *Worker) bool { return w.canStart(sub.request, p.now) }
+	g, canStart := sub.needs.group, func(w *Worker) bool { return w.canStart(sub.requirement, p.now) }
 	if h := prefer.Holder; h != nil && g.has(h) && canStart(h) {
 		return h
 	}
-	best := p.firstWithRoom(sub)
+	best := p.firstWithCapacity(sub)
 	if prefer.Alone && best != nil {
 		for _, w := range g.workers {
 			if w.load < best.load && canStart(w) {
@@ -218,7 +218,7 @@ func (a byEnd) Position() *heap.Position { return &a.sub.endIndex }
 
 // findServer updates subqueue.server, and reports whether the subqueue has gained or lost it.
 func (p *Placement) findServer(sub *subqueue) bool {
-	r, had := sub.request, sub.server != nil
+	r, had := sub.requirement, sub.server != nil
 	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
 		extent: func(n *node) *extent { return &n.offered }, cost: func(n *node) int64 { return -max(n.offered[endAxis], 0) }}
 	sub.server = sub.needs.group.openIndex().cheapest(&s)
@@ -230,10 +230,10 @@ func (p *Placement) findServer(sub *subqueue) bool {
 	return had != (sub.server != nil)
 }
 
-// noteOffer must follow each change of a worker's groups, offer, or result of takes.
-func (p *Placement) noteOffer(w *Worker) {
-	p.noteAvoidance(w)
-	if len(p.requests) > 0 && len(p.changedOffers) <= maxChangedOffers {
+// markOfferChanged must follow each change of a worker's groups, offer, or result of takes.
+func (p *Placement) markOfferChanged(w *Worker) {
+	p.markAvoidanceChanged(w)
+	if len(p.requirements) > 0 && len(p.changedOffers) <= maxChangedOffers {
 		p.changedOffers = append(p.changedOffers, w)
 	}
 }
@@ -241,7 +241,7 @@ func (p *Placement) noteOffer(w *Worker) {
 // maxChangedOffers is the number of changed workers above which every subqueue searches its server again.
 const maxChangedOffers = 8
 
-// updateServers follows the calls of noteOffer, and reports whether a subqueue has gained or lost its server.
+// updateServers follows the calls of markOfferChanged, and reports whether a subqueue has gained or lost its server.
 func (p *Placement) updateServers() (changed bool) {
 	if len(p.changedOffers) == 0 {
 		return false
@@ -249,9 +249,9 @@ func (p *Placement) updateServers() (changed bool) {
 	for _, set := range p.needsList {
 		for _, sub := range set.subqueues {
 			matters := func(w *Worker) bool {
-				return w == sub.server || (sub.server == nil || w.end() > sub.server.end()) && w.serves(sub.request, p.now)
+				return w == sub.server || (sub.server == nil || w.end() > sub.server.end()) && w.serves(sub.requirement, p.now)
 			}
-			if sub.request != nil && (len(p.changedOffers) > maxChangedOffers || slices.ContainsFunc(p.changedOffers, matters)) {
+			if sub.requirement != nil && (len(p.changedOffers) > maxChangedOffers || slices.ContainsFunc(p.changedOffers, matters)) {
 				changed = p.findServer(sub) || changed
 			}
 		}

@@ -4,5 +4,5 @@ package store
 // is free. The higher limit prevents a change every second.
 const resumeEighths = 9
 
-// RoomToResume returns the free space from which a node that has refused work accepts it again.
-func RoomToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
+// SpaceToResume returns the free space from which a node that has refused work accepts it again.
+func SpaceToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }

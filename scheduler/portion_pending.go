@@ -7,7 +7,7 @@ import (
 	"farm/internal/wire"
 )
 
-// rest has the pending changes that the records of the tasks do not show, see portion.go. For
+// pendingChanges has the unfinished changes that the records of the tasks do not show, see portion.go. For
 // example, a task ends after its entry has used up the portion for dependents. Their records still
 // name it as unfinished, so a replica that restarts now would let them wait for ever. The end is
 // therefore stored as a pending event, until a later entry passes it on.
@@ -18,27 +18,27 @@ import (
 //	Le/<number>   an event in ended
 //	Lw/<number>   an event in changed
 //	Lc/<number>   an event in cancelled
-type rest struct {
+type pendingChanges struct {
 	rec      Records
 	lag      int64 // nanoseconds by which State.due is behind the clock
 	redating redatingRange
 	avoids   bool // see putsOffAvoiding
 	stored   bool // the record L exists
 
-	ended     noteQueue     // tasks whose dependents do not know of their end
-	changed   noteQueue     // namespaces whose blocked tasks are not awake
-	cancelled noteQueue     // patterns of namespaces whose calls must end
+	ended     eventQueue    // tasks whose dependents do not know of their end
+	changed   eventQueue    // namespaces whose blocked tasks are not awake
+	cancelled eventQueue    // patterns of namespaces whose calls must end
 	turns     []*TaskRecord // see takesTurn; they follow from the lines
 }
 
-const restKey = "L"
+const pendingKey = "L"
 
-func newRest(rec Records) rest {
-	queue := func(prefix string) noteQueue { return noteQueue{rec: rec, prefix: prefix, names: map[string]int{}} }
-	return rest{rec: rec, ended: queue("Le/"), changed: queue("Lw/"), cancelled: queue("Lc/")}
+func newPendingChanges(rec Records) pendingChanges {
+	queue := func(prefix string) eventQueue { return eventQueue{rec: rec, prefix: prefix, names: map[string]int{}} }
+	return pendingChanges{rec: rec, ended: queue("Le/"), changed: queue("Lw/"), cancelled: queue("Lc/")}
 }
 
-func (r *rest) load(b []byte) error {
+func (p *pendingChanges) load(b []byte) error {
 	if b == nil {
 		return nil
 	}
@@ -46,41 +46,41 @@ func (r *rest) load(b []byte) error {
 	if v := in.Byte(); v != recordVersion {
 		return &VersionError{"record of the remaining work", v, recordVersion}
 	}
-	r.lag, r.stored = in.Int(), true
-	r.redating = redatingRange{by: in.Int(), behind: in.Uint(), upTo: in.Uint()}
-	r.avoids = in.Bool()
+	p.lag, p.stored = in.Int(), true
+	p.redating = redatingRange{by: in.Int(), behind: in.Uint(), upTo: in.Uint()}
+	p.avoids = in.Bool()
 	return in.Done()
 }
 
-func (r *rest) needsRecord() bool { return r.lag > 0 || r.redating.by != 0 || r.avoids }
+func (p *pendingChanges) needsRecord() bool { return p.lag > 0 || p.redating.by != 0 || p.avoids }
 
-func (r *rest) settle() {
-	needed := r.needsRecord()
+func (p *pendingChanges) settle() {
+	needed := p.needsRecord()
 	if needed {
-		b := wire.AppendInt(wire.AppendInt([]byte{recordVersion}, r.lag), r.redating.by)
-		b = wire.AppendUint(wire.AppendUint(b, r.redating.behind), r.redating.upTo)
-		r.rec.Put(restKey, wire.AppendBool(b, r.avoids))
-	} else if r.stored {
-		r.rec.Delete(restKey)
+		b := wire.AppendInt(wire.AppendInt([]byte{recordVersion}, p.lag), p.redating.by)
+		b = wire.AppendUint(wire.AppendUint(b, p.redating.behind), p.redating.upTo)
+		p.rec.Put(pendingKey, wire.AppendBool(b, p.avoids))
+	} else if p.stored {
+		p.rec.Delete(pendingKey)
 	}
-	r.stored = needed
+	p.stored = needed
 }
 
 // remains reports whether there is work for the next entry.
-func (r *rest) remains() bool {
-	notes := len(r.ended.list) + len(r.changed.list) + len(r.cancelled.list)
-	return r.needsRecord() || notes+len(r.turns) > 0
+func (p *pendingChanges) remains() bool {
+	events := len(p.ended.list) + len(p.changed.list) + len(p.cancelled.list)
+	return p.needsRecord() || events+len(p.turns) > 0
 }
 
 // wakesIn reports whether a namespace of a task has yet to wake its blocked tasks. Suppose that one
 // task opens a gate, and the next one closes it. The tasks that wait for the open gate must run in
 // between, so the second task must not start yet.
-func (r *rest) wakesIn(t *TaskRecord) bool {
-	return len(r.changed.list) > 0 && slices.ContainsFunc(t.Namespaces(), r.changed.has)
+func (p *pendingChanges) wakesIn(t *TaskRecord) bool {
+	return len(p.changed.list) > 0 && slices.ContainsFunc(t.Namespaces(), p.changed.has)
 }
 
-// note is a pending event: it has happened, but has not reached all the tasks that it concerns.
-type note struct {
+// pendingEvent is an event that has happened, but has not reached all the tasks that it concerns.
+type pendingEvent struct {
 	number  uint64 // position in its queue
 	name    string // of a task, a namespace or a pattern
 	upTo    uint64 // tasks with a higher Order have come after the event
@@ -88,21 +88,21 @@ type note struct {
 	remover string // task that has removed the namespace, or empty
 }
 
-// noteQueue stores pending events, the oldest first.
-type noteQueue struct {
+// eventQueue stores pending events, the oldest first.
+type eventQueue struct {
 	rec    Records
 	prefix string
-	list   []note
+	list   []pendingEvent
 	names  map[string]int // number of events with each name
 }
 
-func (q *noteQueue) key(n note) string {
+func (q *eventQueue) key(n pendingEvent) string {
 	return string(binary.BigEndian.AppendUint64([]byte(q.prefix), n.number))
 }
 
-func (q *noteQueue) has(name string) bool { return q.names[name] > 0 }
+func (q *eventQueue) has(name string) bool { return q.names[name] > 0 }
 
-func (q *noteQueue) push(n note) {
+func (q *eventQueue) push(n pendingEvent) {
 	if len(q.list) > 0 {
 		n.number = q.list[len(q.list)-1].number + 1
 	}
@@ -112,13 +112,13 @@ func (q *noteQueue) push(n note) {
 	q.add(n)
 }
 
-func (q *noteQueue) add(n note) {
+func (q *eventQueue) add(n pendingEvent) {
 	q.list = append(q.list, n)
 	q.names[n.name]++
 }
 
 // pop removes the oldest event. The queue must not be empty.
-func (q *noteQueue) pop() note {
+func (q *eventQueue) pop() pendingEvent {
 	n := takeFirst(&q.list)
 	q.rec.Delete(q.key(n))
 	q.names[n.name]--
@@ -128,11 +128,11 @@ func (q *noteQueue) pop() note {
 	return n
 }
 
-func (q *noteQueue) load(b []byte) error {
+func (q *eventQueue) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != recordVersion {
 		return &VersionError{"record of an event", v, recordVersion}
 	}
-	q.add(note{number: r.Uint(), name: r.String(), upTo: r.Uint(), state: r.Byte(), remover: r.String()})
+	q.add(pendingEvent{number: r.Uint(), name: r.String(), upTo: r.Uint(), state: r.Byte(), remover: r.String()})
 	return r.Done()
 }

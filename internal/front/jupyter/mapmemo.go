@@ -20,14 +20,14 @@ import (
 const (
 	// mapMark follows the notebook's namespace in the names of the namespaces of %map.
 	mapMark = engineMark + "map-"
-	// maxNotedMaps is the number of variables that can have a job of %map without a success.
-	maxNotedMaps = 100
+	// maxMemoMaps is the number of variables that can have a job of %map without a success.
+	maxMemoMaps = 100
 	// maxPartialBytes limits the results of %partial while each of them still has the description of its type.
 	maxPartialBytes = 512 << 20
 )
 
-// mapNote describes the job of a %map.
-type mapNote struct {
+// mapMemo describes the job of a %map.
+type mapMemo struct {
 	Job         string        `json:"job"`
 	Copy        string        `json:"copy"`        // namespace with which the calls run
 	Version     uint64        `json:"version"`     // of that namespace before the job
@@ -37,31 +37,31 @@ type mapNote struct {
 }
 
 // results returns the namespace of the fold.
-func (n mapNote) results() string { return n.Copy + ".r" }
+func (n mapMemo) results() string { return n.Copy + ".r" }
 
 // declareID returns the ID of the task that declares the variable.
-func (n mapNote) declareID() string { return n.Job + ".declare" }
+func (n mapMemo) declareID() string { return n.Job + ".declare" }
 
 // storeID returns the ID of the task that sets the variable.
-func (n mapNote) storeID() string { return n.Job + ".store" }
+func (n mapMemo) storeID() string { return n.Job + ".store" }
 
 // mapPrefix begins the names of the namespaces of all jobs for one variable.
 func mapPrefix(notebook, result string) string {
 	return fmt.Sprintf("%s%s%.4x-", notebook, mapMark, sha256.Sum256([]byte(result)))
 }
 
-// chooseJob reads the inputs of a map, and returns its job. That is the one in the notes if it computes the same.
+// chooseJob reads the inputs of a map, and returns its job. That is the one in the memos if it computes the same.
 // A new job has a random part in its ID, because a cell that has succeeded before must compute again.
-func (r *run) chooseJob(m *mapping) (note mapNote, continued bool, err error) {
+func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	random := strings.ToLower(rand.Text()[:8])
-	note.Copy = mapPrefix(r.name, m.result) + random
-	if !names.Name.Valid(note.results()) {
-		return note, false, fmt.Errorf("%%map needs the namespace %s, whose name is too long: choose a shorter one with %%ns", note.results())
+	memo.Copy = mapPrefix(r.name, m.result) + random
+	if !names.Name.Valid(memo.results()) {
+		return memo, false, fmt.Errorf("%%map needs the namespace %s, whose name is too long: choose a shorter one with %%ns", memo.results())
 	}
-	if err := r.namespace().Fork(r.wait, note.Copy); err != nil {
-		return note, false, err
+	if err := r.namespace().Fork(r.wait, memo.Copy); err != nil {
+		return memo, false, err
 	}
-	copied := r.conn.Namespace(note.Copy)
+	copied := r.conn.Namespace(memo.Copy)
 	info, err := copied.Show(r.work)
 	if err == nil {
 		err = r.checkMap(m, copied.Name())
@@ -70,40 +70,40 @@ func (r *run) chooseJob(m *mapping) (note mapNote, continued bool, err error) {
 		err = r.readInputs(m)
 	}
 	if err != nil {
-		return note, false, errors.Join(err, copied.Drop(r.wait))
+		return memo, false, errors.Join(err, copied.Drop(r.wait))
 	}
 	idPrefix := "map-" + m.digest + "-"
-	if old, ok, err := r.notedJob(m.result, idPrefix); err != nil || ok {
+	if old, ok, err := r.rememberedJob(m.result, idPrefix); err != nil || ok {
 		return old, true, errors.Join(err, copied.Drop(r.wait))
 	}
-	note.Timeout = r.timeout
-	note.Job, note.Version, note.Type, note.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
-	if err := r.forgetMap(m.result, note.Copy); err != nil {
-		return note, false, err
+	memo.Timeout = r.timeout
+	memo.Job, memo.Version, memo.Type, memo.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
+	if err := r.forgetMap(m.result, memo.Copy); err != nil {
+		return memo, false, err
 	}
-	return note, false, r.changeNotes(r.wait, func(n *notes) { n.Maps[m.result] = note })
+	return memo, false, r.changeMemos(r.wait, func(n *memos) { n.Maps[m.result] = memo })
 }
 
-// notedJob returns the note for a variable, and reports whether its job has an ID with a prefix and can continue.
-func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err error) {
-	n, err := r.notes(r.work)
+// rememberedJob returns the memo for a variable, and reports whether its job has an ID with a prefix and can continue.
+func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err error) {
+	n, err := r.memos(r.work)
 	if err != nil || !strings.HasPrefix(n.Maps[result].Job, idPrefix) {
-		return note, false, err
+		return memo, false, err
 	}
-	note = n.Maps[result]
-	job, err := r.conn.JobHandle(note.Job).Get(r.work)
-	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout && !r.retryWithTimeout(job) {
-		return note, false, nil // its calls would run into the old timeout again
+	memo = n.Maps[result]
+	job, err := r.conn.JobHandle(memo.Job).Get(r.work)
+	if err == nil && job.Failed > job.Cancelled && r.timeout != memo.Timeout && !r.retryWithTimeout(job) {
+		return memo, false, nil // its calls would run into the old timeout again
 	}
-	for _, name := range []string{note.Copy, note.results()} {
+	for _, name := range []string{memo.Copy, memo.results()} {
 		if err == nil {
 			_, err = r.conn.Namespace(name).Show(r.work)
 		}
 	}
 	if errors.Is(err, tasks.ErrNotFound) {
-		return note, false, nil
+		return memo, false, nil
 	}
-	return note, err == nil, err
+	return memo, err == nil, err
 }
 
 // retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the farm can do that.
@@ -118,12 +118,12 @@ func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	return err == nil || !errors.Is(err, tasks.ErrInvalid) && !errors.Is(err, tasks.ErrNotFound) // other errors are no reason to discard results
 }
 
-// forgetMap ends the job for a variable, and removes its note and all namespaces for that variable but one.
+// forgetMap ends the job for a variable, and removes its memo and all namespaces for that variable but one.
 func (r *run) forgetMap(result, but string) error {
 	if err := endMaps(r.wait, r.conn, r.name, mapPrefix(r.name, result), but); err != nil {
 		return err
 	}
-	return r.changeNotes(r.wait, func(n *notes) { delete(n.Maps, result) })
+	return r.changeMemos(r.wait, func(n *memos) { delete(n.Maps, result) })
 }
 
 // endMaps removes the namespaces of %map whose names have a prefix, except for one. Their jobs no longer change the
@@ -134,18 +134,18 @@ func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but stri
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	n, err := readNotes(ctx, conn.Namespace(notebook+notesMark))
-	if errors.Is(err, errDamagedNotes) { // %reset must still work
-		n, err = &notes{}, nil
+	n, err := readMemos(ctx, conn.Namespace(notebook+memosMark))
+	if errors.Is(err, errDamagedMemos) { // %reset must still work
+		n, err = &memos{}, nil
 	}
 	if err != nil {
 		return err
 	}
-	for _, note := range n.Maps {
-		if !strings.HasPrefix(note.Copy, prefix) {
+	for _, memo := range n.Maps {
+		if !strings.HasPrefix(memo.Copy, prefix) {
 			continue
 		}
-		if err := note.end(ctx, conn); err != nil && !errors.Is(err, tasks.ErrNotFound) {
+		if err := memo.end(ctx, conn); err != nil && !errors.Is(err, tasks.ErrNotFound) {
 			return err
 		}
 	}
@@ -158,7 +158,7 @@ func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but stri
 }
 
 // end cancels the job, and waits until nothing of it runs.
-func (n mapNote) end(ctx context.Context, conn *tasks.Client) error {
+func (n mapMemo) end(ctx context.Context, conn *tasks.Client) error {
 	if _, err := conn.JobHandle(n.Job).Cancel(ctx); err != nil {
 		return err
 	}
@@ -173,16 +173,16 @@ func (n mapNote) end(ctx context.Context, conn *tasks.Client) error {
 
 // describeMaps tells the user what has become of the jobs of earlier kernels.
 func (r *run) describeMaps() error {
-	n, err := r.notes(r.work)
-	if errors.Is(err, errDamagedNotes) || errors.Is(err, tasks.ErrDenied) { // only magics need them
+	n, err := r.memos(r.work)
+	if errors.Is(err, errDamagedMemos) || errors.Is(err, tasks.ErrDenied) { // only magics need them
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	for _, result := range slices.Sorted(maps.Keys(n.Maps)) {
-		note := n.Maps[result]
-		job, err := r.conn.JobHandle(note.Job).Get(r.work)
+		memo := n.Maps[result]
+		job, err := r.conn.JobHandle(memo.Job).Get(r.work)
 		switch {
 		case errors.Is(err, tasks.ErrNotFound), errors.Is(err, tasks.ErrDenied):
 		case err != nil:
@@ -192,7 +192,7 @@ func (r *run) describeMaps() error {
 		case job.State != "succeeded":
 			r.out.note("Job %s lacks results for %s. Its %%map cell continues it.", job.ID, result)
 		default:
-			if _, err := r.conn.Wait(r.work, note.storeID()); err != nil {
+			if _, err := r.conn.Wait(r.work, memo.storeID()); err != nil {
 				r.out.note("Job %s could not set %s: %v. Its %%map cell tries again.", job.ID, result, err)
 			} else {
 				r.out.note("Job %s has finished, and has set %s.", job.ID, result)
@@ -209,19 +209,19 @@ func (r *run) partial(s step) error {
 	if !comma || s.args[2] != "=" || !token.IsIdentifier(values) || !token.IsIdentifier(positions) || values == positions {
 		return s.usageError("two different names and = must come first")
 	}
-	n, err := r.notes(r.work)
+	n, err := r.memos(r.work)
 	if err != nil {
 		return err
 	}
-	note, ok := n.Maps[result]
+	memo, ok := n.Maps[result]
 	if !ok {
 		return fmt.Errorf("%w: %s has no failed or unfinished %%map", tasks.ErrNotFound, result)
 	}
-	parts, at, err := r.readyResults(note.Job)
+	parts, at, err := r.readyResults(memo.Job)
 	if err != nil {
 		return err
 	}
-	if err := r.storeParts(r.name, values, note.Type, parts); err != nil {
+	if err := r.storeParts(r.name, values, memo.Type, parts); err != nil {
 		return err
 	}
 	declaration := fmt.Sprintf("var %s []int", positions)

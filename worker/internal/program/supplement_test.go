@@ -52,7 +52,7 @@ func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
 	if processes[0] != processes[1] {
 		t.Error("the process that has stored the chain was replaced")
 	}
-	// The kernel permits this amount, and the room for storing must not excuse it. The tests share a farm,
+	// The kernel permits this amount, and the supplement for storing must not excuse it. The tests share a farm,
 	// and a namespace that another test has filled would explain the memory.
 	u.expectFailure(call("empty-table", "Table.Use", 170), "memory", "out of memory: limit 96 MiB")
 }

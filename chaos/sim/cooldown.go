@@ -36,47 +36,47 @@ func (d *planner) addSpoiledJob() {
 
 // ---- checks ----
 
-// The least times from the beginning of a rest to the first probe, and between two probes.
+// The least times from the beginning of a cooldown to the first probe, and between two probes.
 const (
-	shortestRest     = int64(3 * time.Second)
+	shortestCooldown = int64(3 * time.Second)
 	shortestProbeGap = int64(time.Second)
 )
 
-// expectedRest has the attempts of one job on one worker, from the level RestingWorkers on.
-type expectedRest struct {
+// expectedCooldown has the attempts of one job on one worker, from the level RestingWorkers on.
+type expectedCooldown struct {
 	hasResults bool
-	streaks    map[string]int // new failures since the last success or rest, by the requirements of the tasks
+	streaks    map[string]int // new failures since the last success or cooldown, by the requirements of the tasks
 	wasLong    bool           // a streak has exceeded the slots
-	rests      bool           // after the last command
+	isCooling  bool           // after the last command
 	nextProbe  int64          // log time before which the worker must get no task
 }
 
 type workerJob struct{ worker, job string }
 
-// restOf returns the expectation for a task on a worker, and the key of its streak. It returns nil if no rule applies.
-func (c *checker) restOf(k *expectedTask, worker string) (r *expectedRest, streak string) {
+// cooldownOf returns the expectation for a task on a worker, and the key of its streak. It returns nil if no rule applies.
+func (c *checker) cooldownOf(k *expectedTask, worker string) (r *expectedCooldown, streak string) {
 	if c.state.Level < scheduler.RestingWorkers || k.job == "" || k.fold != "" {
 		return nil, ""
 	}
 	key := workerJob{worker, k.job}
-	if c.rests[key] == nil {
-		c.rests[key] = &expectedRest{streaks: map[string]int{}}
+	if c.cooldowns[key] == nil {
+		c.cooldowns[key] = &expectedCooldown{streaks: map[string]int{}}
 	}
-	return c.rests[key], fmt.Sprint(k.needs, k.requires.Amounts)
+	return c.cooldowns[key], fmt.Sprint(k.needs, k.requires.Amounts)
 }
 
 // forgetStreaks follows the start of a worker or the end of a job.
 func (c *checker) forgetStreaks(matches func(workerJob) bool) {
-	for key, r := range c.rests { // the order does not matter
+	for key, r := range c.cooldowns { // the order does not matter
 		if matches(key) {
-			*r = expectedRest{hasResults: r.hasResults, streaks: map[string]int{}}
+			*r = expectedCooldown{hasResults: r.hasResults, streaks: map[string]int{}}
 		}
 	}
 }
 
-// followRest checks the accepted report of an attempt. The task had the given number of failures before it.
-func (c *checker) followRest(k *expectedTask, x *scheduler.Complete, failures uint32) {
-	r, streak := c.restOf(k, x.Worker)
+// followCooldown checks the accepted report of an attempt. The task had the given number of failures before it.
+func (c *checker) followCooldown(k *expectedTask, x *scheduler.Complete, failures uint32) {
+	r, streak := c.cooldownOf(k, x.Worker)
 	if r == nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (c *checker) followRest(k *expectedTask, x *scheduler.Complete, failures ui
 	if x.Status == scheduler.Success {
 		r.hasResults = r.hasResults || (t.State == scheduler.Succeeded && t.Parent == "")
 		delete(r.streaks, streak)
-		if len(r.streaks) == 0 && !r.rests {
+		if len(r.streaks) == 0 && !r.isCooling {
 			r.wasLong = false
 		}
 	}
@@ -97,13 +97,13 @@ func (c *checker) followRest(k *expectedTask, x *scheduler.Complete, failures ui
 	}
 	r.wasLong = true
 	if !r.hasResults && c.state.Job(k.job).Finished == 0 {
-		c.checkRestBegins(k, t, w, streak)
+		c.checkCooldownBegins(k, t, w, streak)
 	}
 }
 
-// checkRestBegins checks that a worker with a long streak rests beside a healthy worker, and not beside others like it.
-func (c *checker) checkRestBegins(k *expectedTask, t *scheduler.TaskRecord, w *scheduler.Worker, streak string) {
-	rests, allFail := c.state.Rests(w.ID, k.job), len(c.rests[workerJob{w.ID, k.job}].streaks) == 1
+// checkCooldownBegins checks that a worker with a long streak cools down beside a healthy worker, and not beside others like it.
+func (c *checker) checkCooldownBegins(k *expectedTask, t *scheduler.TaskRecord, w *scheduler.Worker, streak string) {
+	isCooling, allFail := c.state.Rests(w.ID, k.job), len(c.cooldowns[workerJob{w.ID, k.job}].streaks) == 1
 	for _, o := range c.state.Workers() {
 		if o == w || !c.couldRun(o, t) {
 			continue
@@ -112,31 +112,31 @@ func (c *checker) checkRestBegins(k *expectedTask, t *scheduler.TaskRecord, w *s
 			return a.Job == k.job && a.FoldOf == "" && a.ID != k.id // the retry of k has come after the decision
 		})
 		isAvailable := runsJob || o.Assigned() < int(o.Slots)
-		if isAvailable && c.health[o.ID].failures == 0 && !rests {
-			c.w.fail("rest", "%s keeps failing job %s beside the healthy worker %s, but does not rest", w.ID, k.job, o.ID)
+		if isAvailable && c.health[o.ID].failures == 0 && !isCooling {
+			c.w.fail("cooldown", "%s keeps failing job %s beside the healthy worker %s, but does not cool down", w.ID, k.job, o.ID)
 		}
-		other, _ := c.restOf(k, o.ID)
+		other, _ := c.cooldownOf(k, o.ID)
 		allFail = allFail && !runsJob && !other.hasResults && other.streaks[streak] > int(o.Slots) && other.wasLong
 	}
-	if allFail && rests {
-		c.w.fail("rest", "%s rests from job %s, although no worker does better", w.ID, k.job)
+	if allFail && isCooling {
+		c.w.fail("cooldown", "%s cools down from job %s, although no worker does better", w.ID, k.job)
 	}
 }
 
-// checkRests follows each command. It checks that only a long streak lets a worker rest.
-func (c *checker) checkRests() {
-	for _, key := range slices.SortedFunc(maps.Keys(c.rests), compareWorkerJobs) {
-		r, rests := c.rests[key], c.state.Rests(key.worker, key.job)
+// checkCooldowns follows each command. It checks that only a long streak lets a worker cool down.
+func (c *checker) checkCooldowns() {
+	for _, key := range slices.SortedFunc(maps.Keys(c.cooldowns), compareWorkerJobs) {
+		r, isCooling := c.cooldowns[key], c.state.Rests(key.worker, key.job)
 		switch {
-		case rests && !r.wasLong:
-			c.w.fail("rest", "%s rests from job %s without a long streak of failures", key.worker, key.job)
-		case rests && !r.rests:
-			c.w.stats.Rested++
-			r.nextProbe = c.clock + shortestRest
-		case r.rests && !rests: // a probe may have ended the streak
+		case isCooling && !r.wasLong:
+			c.w.fail("cooldown", "%s cools down from job %s without a long streak of failures", key.worker, key.job)
+		case isCooling && !r.isCooling:
+			c.w.stats.Cooldowns++
+			r.nextProbe = c.clock + shortestCooldown
+		case r.isCooling && !isCooling: // a probe may have ended the streak
 			clear(r.streaks)
 		}
-		r.rests = rests
+		r.isCooling = isCooling
 	}
 }
 
@@ -144,24 +144,24 @@ func compareWorkerJobs(a, b workerJob) int {
 	return cmp.Or(cmp.Compare(a.worker, b.worker), cmp.Compare(a.job, b.job))
 }
 
-// checkProbe checks an attempt that has just been assigned. A resting worker gets only rare ones, and a worker without
+// checkProbe checks an attempt that has just been assigned. A cooling worker gets only rare ones, and a worker without
 // results gets no call of a handler in advance.
 func (c *checker) checkProbe(k *expectedTask, t *scheduler.TaskRecord, worker string) {
-	r, streak := c.restOf(k, worker)
+	r, streak := c.cooldownOf(k, worker)
 	if r == nil || t.State != scheduler.Running || t.Worker != worker || t.Parent != "" || t.Namespace != "" {
 		return
 	}
 	w := c.state.Worker(worker)
 	if !r.hasResults && slices.ContainsFunc(k.needs, isHandler) && c.privateLoad(worker) > int(w.Slots) {
-		c.w.fail("rest", "%s gets task %s in advance, although it has no result in job %s", worker, k.id, k.job)
+		c.w.fail("cooldown", "%s gets task %s in advance, although it has no result in job %s", worker, k.id, k.job)
 	}
 	isOnlyStreak := len(r.streaks) == 1 && r.streaks[streak] > 0
 	hasHealthy := slices.ContainsFunc(c.state.Workers(), func(o *scheduler.Worker) bool { return c.health[o.ID].failures == 0 && c.couldRun(o, t) })
-	if !r.rests || !c.state.Rests(worker, k.job) || !isOnlyStreak || !hasHealthy || len(k.failedOn) > 0 {
+	if !r.isCooling || !c.state.Rests(worker, k.job) || !isOnlyStreak || !hasHealthy || len(k.failedOn) > 0 {
 		return
 	}
 	if c.clock < r.nextProbe {
-		c.w.fail("rest", "%s gets task %s while it rests", worker, k.id)
+		c.w.fail("cooldown", "%s gets task %s while it cools down", worker, k.id)
 	}
 	r.nextProbe = c.clock + shortestProbeGap
 }

@@ -13,42 +13,42 @@ import (
 const (
 	// probeBytes is the size of a file that must fit on a disk that is not full.
 	probeBytes = 64 << 10
-	// probeBelow is the free space below which CheckRoom tries that. Root can write more than the figure says.
+	// probeBelow is the free space below which CheckSpace tries that. Root can write more than the figure says.
 	probeBelow = 1 << 20
 	// allWriters is the weight of Dir.writers that excludes all other steps.
 	allWriters = math.MaxInt32
 )
 
-// RoomError reports that the disk has no room for a call.
-type RoomError struct {
+// DiskFullError reports that the disk has no space for a call.
+type DiskFullError struct {
 	Err     error
 	Crowded bool // other calls of the worker hold space, which they will free
 }
 
 // Error implements error.
-func (e *RoomError) Error() string { return e.Err.Error() }
+func (e *DiskFullError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
-func (e *RoomError) Unwrap() error { return e.Err }
+func (e *DiskFullError) Unwrap() error { return e.Err }
 
-func lacksRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func isDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// OnFull sets the function with which WithRoom makes idle processes release their folders and executables. The caller must
-// call it before any WithRoom.
+// OnFull sets the function with which WithSpace makes idle processes release their folders and executables. The caller must
+// call it before any WithSpace.
 func (d *Dir) OnFull(freeIdle func()) { d.freeIdle = freeIdle }
 
-// WithRoom runs a step that writes into the directory. own is the folder that the caller already has, or nil. A step that
+// WithSpace runs a step that writes into the directory. own is the folder that the caller already has, or nil. A step that
 // fails must keep no other folder.
 //
-// If the disk is full, WithRoom removes all that no call uses, and repeats the step while no other step runs. So two large
-// inputs never take each other for the cause. If the disk is full again, the error is a *RoomError.
-func (d *Dir) WithRoom(ctx context.Context, own *Folder, step func() error) error {
+// If the disk is full, WithSpace removes all that no call uses, and repeats the step while no other step runs. So two large
+// inputs never take each other for the cause. If the disk is full again, the error is a *DiskFullError.
+func (d *Dir) WithSpace(ctx context.Context, own *Folder, step func() error) error {
 	if err := d.writers.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	err := d.tryStep(step)
 	d.writers.Release(1)
-	if !lacksRoom(err) {
+	if !isDiskFull(err) {
 		return err
 	}
 	if err := d.writers.Acquire(ctx, allWriters); err != nil {
@@ -60,8 +60,8 @@ func (d *Dir) WithRoom(ctx context.Context, own *Folder, step func() error) erro
 	}
 	crowded := d.crowded(own)
 	d.removeUnused()
-	if err = d.tryStep(step); lacksRoom(err) {
-		return &RoomError{err, crowded}
+	if err = d.tryStep(step); isDiskFull(err) {
+		return &DiskFullError{err, crowded}
 	}
 	return err
 }
@@ -73,10 +73,10 @@ func (d *Dir) tryStep(step func() error) error {
 	return step()
 }
 
-// CheckRoom returns a *RoomError if the disk is full. The files of the call can then lack their ends.
-func (f *Folder) CheckRoom() error {
+// CheckSpace returns a *DiskFullError if the disk is full. The files of the call can then lack their ends.
+func (f *Folder) CheckSpace() error {
 	if err := f.dir.probe(); err != nil {
-		return &RoomError{err, f.dir.crowded(f)}
+		return &DiskFullError{err, f.dir.crowded(f)}
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (f *Folder) CheckRoom() error {
 // probe returns an error only if the disk is full.
 func (d *Dir) probe() error {
 	if disk, err := d.space(d.folders); err == nil && disk.free < probeBelow {
-		if err := d.writeProbe(d.newPath()); lacksRoom(err) {
+		if err := d.writeProbe(d.newPath()); isDiskFull(err) {
 			return err
 		}
 	}

@@ -8,21 +8,21 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// The heap workerGroup.open contains all workers of a group that have room, so the choice of a worker
-// does not depend on their number. It may also contain workers that have lost their room through
+// The heap workerGroup.open contains all workers of a group that have capacity, so the choice of a worker
+// does not depend on their number. It may also contain workers that have lost their capacity through
 // Exclusive or StopAhead. They leave it when they reach its top.
 
-// member is the place of a worker in one group.
-type member struct {
+// seat is the place of a worker in one group.
+type seat struct {
 	*Worker
 	group       *workerGroup
 	taker       bool          // the worker counts in group.takers
-	reservation *request      // the reservation that counts in group.reserved
+	reservation *requirement  // the reservation that counts in group.reserved
 	position    int32         // in group.index
 	heapIndex   heap.Position // in group.open
 }
 
-func (m *member) Before(o *member) bool { return m.isFreerThan(o.Worker, m.group.pool) }
+func (m *seat) Before(o *seat) bool { return m.isFreerThan(o.Worker, m.group.pool) }
 
 // isFreerThan orders workers by their free slots in a pool, the most first, and then by ID.
 func (w *Worker) isFreerThan(o *Worker, pool Pool) bool {
@@ -32,10 +32,10 @@ func (w *Worker) isFreerThan(o *Worker, pool Pool) bool {
 	return w.ID < o.ID
 }
 
-func (m *member) Position() *heap.Position { return &m.heapIndex }
+func (m *seat) Position() *heap.Position { return &m.heapIndex }
 
-// set updates the group of a member.
-func (m *member) set(takes, hasRoom bool, reserved *request) {
+// set updates the group of a seat.
+func (m *seat) set(takes, hasCapacity bool, reserved *requirement) {
 	if m.reservation != nil {
 		m.group.reserved[m.reservation.class]--
 	}
@@ -50,26 +50,26 @@ func (m *member) set(takes, hasRoom bool, reserved *request) {
 		m.group.takers--
 	}
 	m.taker = takes
-	heap.Update(&m.group.open, m, hasRoom)
+	heap.Update(&m.group.open, m, hasCapacity)
 }
 
-func (m *member) update() {
-	m.set(m.takes(), m.hasRoomIn(m.group.pool), m.reserved)
+func (m *seat) update() {
+	m.set(m.takes(), m.hasCapacityIn(m.group.pool), m.reserved)
 	if m.group.index != nil {
 		m.updateIndex()
 	}
 }
 
-// updateMembers must follow each change of a worker's load or capacity.
-func (w *Worker) updateMembers() {
-	for _, m := range w.members {
+// updateSeats must follow each change of a worker's load or capacity.
+func (w *Worker) updateSeats() {
+	for _, m := range w.seats {
 		m.update()
 	}
 }
 
-// memberOf returns the place of the worker in a group, or nil.
-func (w *Worker) memberOf(g *workerGroup) *member {
-	for _, m := range w.members {
+// seatIn returns the place of the worker in a group, or nil.
+func (w *Worker) seatIn(g *workerGroup) *seat {
+	for _, m := range w.seats {
 		if m.group == g {
 			return m
 		}
@@ -85,27 +85,27 @@ func indexOf(list []*Worker, w *Worker) (int, bool) {
 func (g *workerGroup) add(w *Worker) {
 	i, _ := indexOf(g.workers, w)
 	g.workers, g.index = slices.Insert(g.workers, i, w), nil
-	m := &member{Worker: w, group: g}
-	w.members = append(w.members, m)
+	m := &seat{Worker: w, group: g}
+	w.seats = append(w.seats, m)
 	m.update()
 }
 
 func (g *workerGroup) remove(w *Worker) {
 	i, _ := indexOf(g.workers, w)
 	g.workers, g.index = slices.Delete(g.workers, i, i+1), nil
-	m := w.memberOf(g)
-	w.members = without(w.members, m)
+	m := w.seatIn(g)
+	w.seats = without(w.seats, m)
 	m.set(false, false, nil)
 }
 
 // has reports whether a worker belongs to the group.
-func (g *workerGroup) has(w *Worker) bool { return w.memberOf(g) != nil }
+func (g *workerGroup) has(w *Worker) bool { return w.seatIn(g) != nil }
 
-// freest returns the worker with the most free slots among those that have room, or nil.
+// freest returns the worker with the most free slots among those that have capacity, or nil.
 func (g *workerGroup) freest() *Worker {
 	for len(g.open) > 0 {
 		m := g.open[0]
-		if m.hasRoomIn(g.pool) {
+		if m.hasCapacityIn(g.pool) {
 			return m.Worker
 		}
 		heap.Remove(&g.open, m)
@@ -113,12 +113,12 @@ func (g *workerGroup) freest() *Worker {
 	return nil
 }
 
-// leastLoaded returns the worker with the lowest load among those that have room, or nil. It examines
+// leastLoaded returns the worker with the lowest load among those that have capacity, or nil. It examines
 // each of them, because few tasks must run alone.
 func (g *workerGroup) leastLoaded() (best *Worker) {
 	for _, m := range g.open {
 		isLess := best == nil || cmp.Or(cmp.Compare(m.LoadIn(g.pool), best.LoadIn(g.pool)), cmp.Compare(m.ID, best.ID)) < 0
-		if isLess && m.hasRoomIn(g.pool) {
+		if isLess && m.hasCapacityIn(g.pool) {
 			best = m.Worker
 		}
 	}
