@@ -131,7 +131,7 @@ func (c *checker) checkCooldowns() {
 		case isCooling && !r.wasLong:
 			c.w.fail("cooldown", "%s cools down from job %s without a long streak of failures", key.worker, key.job)
 		case isCooling && !r.isCooling:
-			c.w.stats.Cooldowns++
+			c.w.stats.Rested++
 			r.nextProbe = c.clock + shortestCooldown
 		case r.isCooling && !isCooling: // a probe may have ended the streak
 			clear(r.streaks)

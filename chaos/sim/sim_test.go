@@ -34,7 +34,7 @@ func TestSearch(t *testing.T) {
 		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories {
 		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
 	}
-	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Cooldowns, s.Seconds, s.Overtaken, s.RarestOfMemory()) == 0 {
+	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested, s.Seconds, s.Overtaken, s.RarestOfMemory()) == 0 {
 		t.Errorf("the histories lack some rare kind of event: %+v", s)
 	}
 }

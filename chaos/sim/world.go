@@ -57,7 +57,7 @@ type EventCounts struct {
 	Passed    int // steps in which tasks passed a large requirement
 	Faulted   int // reports that blamed their worker
 	Unseen    int // reports of a folder that the worker did not see
-	Cooldowns int // cooldowns of workers
+	Rested    int // cooldowns of workers
 	SetAside  int // entries after which a worker was set aside
 	Seconds   int // second attempts
 	Overtaken int // those that succeeded first
@@ -103,7 +103,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Passed += o.Passed
 	s.Faulted += o.Faulted
 	s.Unseen += o.Unseen
-	s.Cooldowns += o.Cooldowns
+	s.Rested += o.Rested
 	s.SetAside += o.SetAside
 	s.Seconds += o.Seconds
 	s.Overtaken += o.Overtaken

@@ -153,7 +153,8 @@ func (m *Plan) chooseAttributes(ctx context.Context) error {
 	return err
 }
 
-// choosePlain decides whether the bundles of a map get twins. Jobs that reuse results are younger than those workers.
+// choosePlain decides whether to upload a second copy of each bundle for old workers. They cannot
+// run jobs with Reuse, so these need none.
 func (m *Plan) choosePlain(ctx context.Context) (err error) {
 	hasFiles := m.Listed != nil || len(m.Attachments.Shared) > 0 || m.OutDir != ""
 	if !m.Attributes || m.Reuse || !hasFiles {
