@@ -184,7 +184,7 @@ func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
 func (p *Placement) bucketAvoiding(b *bucket, rules []Avoid) *bucket {
 	sub := b.subqueue
 	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.requirement), sub.needs.pool)
-	return p.openBucket(subqueueKey{sub.queue, set, sub.requirement, sub.job, sub.share}, b.key)
+	return p.openBucket(subqueueKey{queue: sub.queue, needs: set, requirement: sub.requirement, job: sub.job, share: sub.share}, b.key)
 }
 
 // SetMarks replaces the marks of a worker. It reports whether UpdateServed must follow, which applies them.

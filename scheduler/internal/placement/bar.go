@@ -36,7 +36,7 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
 		sub := from.subqueue
 		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.requirement), sub.needs.pool)
-		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.requirement, sub.job, sub.share}, from.key)
+		c.from, c.to = from, p.openBucket(subqueueKey{queue: sub.queue, needs: set, requirement: sub.requirement, job: sub.job, share: sub.share}, from.key)
 	}
 	p.move(t, c.to)
 }
@@ -45,7 +45,7 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 // if it avoids workers.
 func (p *Placement) SetRequirement(t *Task, r Requirement) {
 	sub := t.bucket.subqueue
-	p.move(t, p.openBucket(subqueueKey{sub.queue, sub.needs, p.openRequirement(&r), sub.job, sub.share}, t.bucket.key))
+	p.move(t, p.openBucket(subqueueKey{queue: sub.queue, needs: sub.needs, requirement: p.openRequirement(&r), job: sub.job, share: sub.share}, t.bucket.key))
 }
 
 // move moves a task to a bucket with the same queue and key.

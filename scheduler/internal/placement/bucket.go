@@ -48,7 +48,7 @@ type subqueueKey struct {
 }
 
 func (sub *subqueue) key() subqueueKey {
-	return subqueueKey{sub.queue, sub.needs, sub.requirement, sub.job, sub.share}
+	return subqueueKey{queue: sub.queue, needs: sub.needs, requirement: sub.requirement, job: sub.job, share: sub.share}
 }
 
 type bucketKey struct {

@@ -73,5 +73,5 @@ func (p *Placement) SetJobLimit(t *Task, limit JobLimit, booked bool) {
 	if booked && to != nil {
 		p.startAttempt(&to.limiter)
 	}
-	p.move(t, p.openBucket(subqueueKey{from.queue, from.needs, from.requirement, to, from.share}, t.bucket.key))
+	p.move(t, p.openBucket(subqueueKey{queue: from.queue, needs: from.needs, requirement: from.requirement, job: to, share: from.share}, t.bucket.key))
 }

@@ -34,7 +34,7 @@ type RequirementKey struct {
 
 // Key returns the key of the requirement.
 func (r *Requirement) Key() RequirementKey {
-	return RequirementKey{r.CPUs, r.Memory, r.Duration, strings.Join(resources.FormatCounted(r.Counted), ",")}
+	return RequirementKey{cpus: r.CPUs, memory: r.Memory, duration: r.Duration, counted: strings.Join(resources.FormatCounted(r.Counted), ",")}
 }
 
 // requirement is a Requirement that live tasks have.
@@ -249,7 +249,8 @@ func (p *Placement) updateServers() (changed bool) {
 	for _, set := range p.needsList {
 		for _, sub := range set.subqueues {
 			matters := func(w *Worker) bool {
-				return w == sub.server || (sub.server == nil || w.end() > sub.server.end()) && w.serves(sub.requirement, p.now)
+				outlastsServer := sub.server == nil || w.end() > sub.server.end()
+				return w == sub.server || (outlastsServer && w.serves(sub.requirement, p.now))
 			}
 			if sub.requirement != nil && (len(p.changedOffers) > maxChangedOffers || slices.ContainsFunc(p.changedOffers, matters)) {
 				changed = p.findServer(sub) || changed

@@ -85,7 +85,7 @@ func (t *Task) CountDeferred(by int) {
 // capacity. The task must have joined.
 func (t *Task) Served() bool {
 	sub := t.bucket.subqueue
-	return sub.needs.served && sub.requirement == nil || sub.server != nil
+	return (sub.needs.served && sub.requirement == nil) || sub.server != nil
 }
 
 // Fits reports whether a worker meets the needs of the task, which must have joined.
