@@ -54,6 +54,7 @@ type Attempt struct {
 	report       Report
 	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed
 	position     uint64     // position among all arrivals and reports
+	inStep       bool       // its task belongs to a step; this outlasts Assign
 	urgent       bool       // the report does not wait for others
 	sent         bool       // the report was sent on this stream
 	uploaded     bool       // the cluster has the chunks

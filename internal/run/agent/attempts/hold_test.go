@@ -50,6 +50,36 @@ func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
 	}
 }
 
+// A worker asks for more tasks of a step when half of its queue is done, as long as that brings some.
+func TestReportsOfAStepNeedFewMessages(t *testing.T) {
+	for _, c := range []struct {
+		more int // tasks that the first message brings
+		want []int
+	}{
+		{0, []int{50, 50}},
+		{50, []int{50, 50, 50}},
+	} {
+		out := &messages{}
+		tr := New(out, 1)
+		add := func(prefix string, n int) {
+			for i := range n {
+				tr.Handle(assign(&api.Assign{Task: fmt.Sprint(prefix, i), Step: &api.StepPlace{}}), time.Time{})
+			}
+		}
+		add("first", 100)
+		for a := tr.Next(); a != nil; a = tr.Next() {
+			tr.Start(a, nil, time.Time{})
+			tr.Finish(a, Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Ending: api.Ending_SUCCESS}}, time.Time{})
+			if len(out.sizes) == 1 && out.waiting == 0 {
+				add("later", c.more)
+			}
+		}
+		if !slices.Equal(out.sizes, c.want) {
+			t.Errorf("%+v: the messages have %v reports", c, out.sizes)
+		}
+	}
+}
+
 // The next attempt starts before an upload ends, and still counts as work that is ahead.
 func TestReportsWithUploadsShareMessages(t *testing.T) {
 	out := &messages{}

@@ -84,9 +84,15 @@ func (t *Tracker) sendReport(a *Attempt) {
 //
 // A report that travels alone gets a log entry of its own, which costs more than many short cells. So reports
 // wait for each other while more attempts are ahead. These keep the worker busy until the leader answers.
+//
+// A step ends only with its last task, so its early reports merely ask for more work. If the last ones have
+// brought none, the others wait for the end of the queue. 100 cells then need two messages instead of seven.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
 	backlog := minBacklog + t.held
+	if a.inStep && !t.hasNewWork && !a.uploaded {
+		backlog = 1
+	}
 	if a.uploaded {
 		backlog-- // the next attempt has left the queue during the upload
 	}
@@ -103,7 +109,7 @@ func (t *Tracker) send(a *Attempt) bool {
 		t.held++
 		t.out.ReportSoon(r.Complete)
 	default:
-		t.held = 0
+		t.held, t.hasNewWork = 0, false
 		t.out.Report(r.Complete)
 	}
 	a.sent = true

@@ -41,7 +41,8 @@ type Tracker struct {
 	position    uint64    // position of the last arrival or report
 	queue       slotQueue // for the ordinary slots
 	pools       []*Pool
-	held        int // reports since the last one that could not wait
+	held        int  // reports since the last one that could not wait
+	hasNewWork  bool // an attempt has arrived since then
 	jobSpecs    jobSpecCache
 	groups      groupSlots
 	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
@@ -151,6 +152,8 @@ func (t *Tracker) assign(in *api.Assign) bool {
 		return true // a new leader repeats assignments
 	}
 	t.attempts[a.Key] = a
+	t.hasNewWork = true
+	a.inStep = in.Step != nil
 	t.nameBytes += a.nameBytes()
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
