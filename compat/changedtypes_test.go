@@ -52,7 +52,7 @@ func TestChangedTypesInAMixedFarm(t *testing.T) {
 	m.replay()
 }
 
-// checkUpgradeExample changes the type of a field as docs/state.md advises, while an old process still runs.
+// checkUpgradeExample changes the type of a field as docs/types.md advises, while an old process still runs.
 func checkUpgradeExample(u goUser, space string) {
 	n := u.Namespace(space)
 	type Account struct{ Phone string }

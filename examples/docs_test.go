@@ -169,6 +169,8 @@ var needsOfPages = map[string]string{
 	"methods.md":   allows + "program",
 	"deploy.md":    allows + "program && command -v curl && command -v jq",
 	"incidents.md": allows + "program",
+	"messages.md":  allows + "program",
+	"types.md":     allows + "program",
 	"programs.md":  allows + "program",
 	"commands.md":  runsCommands,
 	"faq.md":       runsCommands,
@@ -262,7 +264,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
 		"workers", "handlers", "incidents", "steps", "troubleshooting", "faq",
-		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
+		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 	t.Run("http", func(t *testing.T) {
@@ -341,6 +343,13 @@ func TestMovedPagesLeadOn(t *testing.T) {
 	}
 }
 
+// Releases 0.7 and 0.8 name this section when they refuse a deployment.
+func TestMovedSectionOfPagesLeadsOn(t *testing.T) {
+	if !slices.Contains(anchors(t, "../docs/state.md"), "#change-a-type") {
+		t.Error(`docs/state.md lacks the heading "Change a type"`)
+	}
+}
+
 // The index leads to each guide and each page of the reference.
 func TestIndexHasAllPages(t *testing.T) {
 	index, err := os.ReadFile("../docs/README.md")
@@ -407,7 +416,7 @@ func _() {
 // The incomplete Go examples on these pages compile.
 func TestGoOfPages(t *testing.T) {
 	imported := compiled.Importer(t, "testing", "farm/tasks", "farm/tasks/taskstest")
-	for _, page := range []string{"../README.md", "../docs/handlers.md"} {
+	for _, page := range []string{"../README.md", "../docs/handlers.md", "../docs/types.md"} {
 		parts := 0
 		for _, b := range blocks(t, page) {
 			if b.info != "go" {

@@ -153,7 +153,7 @@ func appendNew(list, texts []string) []string {
 }
 
 func strandedState(present *api.Deployment, next version, refusals []string) error {
-	remedy := `docs/state.md has these steps under "Change a type"`
+	remedy := "docs/types.md has these steps"
 	if next.Restores != 0 {
 		remedy = "instead of a rollback, deploy the earlier source with these changes"
 	}
