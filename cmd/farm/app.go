@@ -92,7 +92,7 @@ func isRefusal(err error) bool {
 func (a *app) cli(args []string) *cli.App {
 	c := &cli.App{
 		Name:            "farm",
-		Usage:           "run Go functions and commands on many machines, even if some of them die",
+		Usage:           "run tasks, Go contexts and durable objects on many machines, even if some die",
 		UsageText:       "farm VERB [flags] [args]",
 		Description:     description,
 		Version:         versionText(),

@@ -52,11 +52,12 @@ func helpOfSubcommand(c *cli.App, args []string) []string {
 }
 
 // description is the text of "farm --help".
-const description = "Four commands start work:\n\n" +
+const description = "Five commands start work:\n\n" +
 	"farm submit\truns Go code or a handler once. That is a task, which can have retries, a queue and a start time\n" +
 	"farm map\tcalls a Go function or a handler for each of many inputs. That is a job\n" +
 	"farm run\tis like map for any command, such as a Python script\n" +
-	"farm exec\truns a few lines of Go in one or many namespaces, which keep their variables for the next lines\n" + `
+	"farm exec\truns a few lines of Go in one or many namespaces, which keep their variables for the next lines\n" +
+	"farm call\tcalls a method of an object, which is a namespace with code from \"farm deploy\"\n" + `
 "farm VERB -h" introduces a command. "farm VERB --help" and "farm help VERB" have everything about it.
 Flags come before arguments. Data goes to standard output, and messages go to standard error.
 

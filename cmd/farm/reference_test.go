@@ -30,7 +30,10 @@ func TestReference(t *testing.T) {
 		"See also: [fields of --json and -o](json.md), [limits](limits.md).\n")
 	verbs := verbsByPath(allCommands(), "")
 	pages := visiblePages()
-	writePage(&sections, pages[0])
+	shared := newSharedFlags(pages)
+	writePage(&sections, pages[0], shared)
+	sections.WriteString("\n## Common flags\n")
+	writeBlock(&sections, manual.Block{Items: shared.common})
 	group := ""
 	for _, p := range pages {
 		if title := p.Command.Category; title != "" && title != group {
@@ -38,15 +41,15 @@ func TestReference(t *testing.T) {
 			fmt.Fprintf(&b, "\n**%s**\n\n", group)
 		}
 		if verbs[p.Path] != nil {
-			fmt.Fprintf(&b, "- [%s](#%s): %s\n", p.Name(), strings.ReplaceAll(p.Name(), " ", "-"), p.Command.Usage)
-			writePage(&sections, p)
+			fmt.Fprintf(&b, "- %s: %s\n", linkTo(p), p.Command.Usage)
+			writePage(&sections, p, shared)
 		}
 	}
 	golden(t, "../../../docs/reference/commands.md", b.String()+sections.String())
 }
 
 // writePage writes the help of a command in Markdown, without the verbs that the index lists.
-func writePage(b *strings.Builder, p manual.Page) {
+func writePage(b *strings.Builder, p manual.Page, shared *sharedFlags) {
 	p.Command.Subcommands = nil
 	fmt.Fprintf(b, "\n## %s\n", p.Name())
 	for _, s := range p.Full() {
@@ -54,7 +57,11 @@ func writePage(b *strings.Builder, p manual.Page) {
 			fmt.Fprintf(b, "\n**%s**\n", s.Title)
 		}
 		for _, block := range s.Blocks {
-			writeBlock(b, block)
+			if isFlagTable(block) {
+				shared.writeTable(b, p, block.Items)
+			} else {
+				writeBlock(b, block)
+			}
 		}
 	}
 }
