@@ -32,6 +32,7 @@ func TestCronAddTakesOptions(t *testing.T) {
 		once := run([]string{"submit", "--detach"}).GetSubmit()
 		often := run([]string{"cron", "add"}, "nightly", "@daily").GetPutSchedule().GetSchedule().GetTask()
 		once.Id = ""
+		once.ReportsWaits = false // it describes the client, and is not an option
 		if !proto.Equal(once, often) || once.Queue != "q" || once.Unique.GetPeriod() != 3600e9 || once.Keep != 6*3600e9 {
 			t.Errorf("submitted once:\n%v\nand often:\n%v", once, often)
 		}
