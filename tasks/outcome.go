@@ -51,6 +51,8 @@ func callHandler(a *assignment, out *outcome) {
 			what = fmt.Sprint(p)
 		}
 		*out = outcome{err: &panicError{what}, stack: stackLines(string(debug.Stack()))}
+		a.runner.warnings.Error("a handler panicked", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler,
+			"panic", text.Clip(what, maxErrorText), "stack", out.stack)
 	}()
 	value, err := a.handler.call(a.ctx, a.input)
 	returned = true

@@ -114,7 +114,7 @@ func (r *runner) lastFailure(a *assignment, out outcome) {
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil {
-			r.log.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
+			r.warnings.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
 		}
 	}()
 	a.visible.live.failing.Store(true)
@@ -166,6 +166,11 @@ func (r *runner) endIdleRoutines(now time.Time) {
 // Run implements agent.Service. When ctx ends, it ends the idle goroutines. Each other one ends after
 // its current attempt.
 func (r *runner) Run(ctx context.Context) {
+	select {
+	case <-r.agent.Stopping():
+		r.logDrain()
+	case <-ctx.Done():
+	}
 	<-ctx.Done()
 	r.agent.Lock()
 	defer r.agent.Unlock()
@@ -174,6 +179,16 @@ func (r *runner) Run(ctx context.Context) {
 		r.endRoutine(e)
 	}
 	r.idleRoutines = nil
+}
+
+// logDrain explains why a stopping worker does not end at once. An idle worker logs nothing.
+func (r *runner) logDrain() {
+	r.agent.Lock()
+	running := r.agent.Stats().Running
+	r.agent.Unlock()
+	if running > 0 {
+		r.warnings.Info("this worker takes no new tasks, and ends after its running handlers", "running", running, "drain_timeout", r.options.DrainTimeout)
+	}
 }
 
 // endRoutine ends an idle goroutine. The caller must hold the lock.

@@ -245,6 +245,9 @@ func (r *runner) Interrupt(why agent.Reason) {
 	cause := ErrLost
 	if why == agent.DrainOver {
 		cause = ErrDraining
+		if running := r.agent.Stats().Running; running > 0 {
+			r.warnings.Warn("this worker ends, and interrupts its running handlers", "running", running)
+		}
 	}
 	for _, e := range r.routines {
 		if a := e.attempt; a != nil && a.State == attempts.Running && (why == agent.DrainOver || !r.agent.Awaited(a.Attempt)) {

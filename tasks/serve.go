@@ -66,7 +66,9 @@ type WorkerOptions struct {
 	// DrainTimeout is how long running handlers may continue when Serve ends. 0:
 	// DefaultDrainTimeout.
 	DrainTimeout time.Duration
-	Logger       *slog.Logger // gets warnings, for example while the worker cannot reach the farm; nil: no log, but see Snooze
+	// Logger gets warnings, for example while the worker cannot reach the farm. If it is nil,
+	// slog.Default gets only panics, a drain with running handlers, and the warning of [Snooze].
+	Logger *slog.Logger
 	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
 	// has already run, up to this limit. The farm gives its task to another worker only after its context
 	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
@@ -145,6 +147,7 @@ func workerName() string {
 //
 //	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 //	defer stop()
+//	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 //	err := c.Serve(ctx, mux, tasks.WorkerOptions{Slots: 8})
 //
 // When ctx ends, the worker gives attempts that have not started back to the farm, and waits up to

@@ -29,6 +29,7 @@ func main() {
 func serve(listen string, g gateway) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	client, err := tasks.Options{TokenFile: "run.token"}.Connect(ctx)
 	if err != nil {
 		return err
