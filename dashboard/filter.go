@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -114,7 +115,7 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
+	if age, err := taskopts.ParseDuration(text); err == nil && age >= 0 {
 		return now.Add(-age), nil
 	}
 	t, err := time.Parse(time.RFC3339, text)

@@ -41,7 +41,7 @@ func checkOptions(t *farm.Task, now time.Time) error {
 		checkBackoff(t),
 		checkRange("Priority", t.Priority, math.MinInt32, math.MaxInt32),
 		checkRange("the length of Key", len(t.Key), 0, maxKeyBytes),
-		checkRange("the length of After", len(t.After), 0, maxAfter),
+		checkAfter(t.After),
 		checkUnique(t.Unique),
 		checkCombinations(t))
 }
@@ -49,6 +49,13 @@ func checkOptions(t *farm.Task, now time.Time) error {
 func checkRange[T int | time.Duration](option string, value, least, most T) error {
 	if value < least || value > most {
 		return fmt.Errorf("%s: %v is out of range: use %v to %v", option, value, least, most)
+	}
+	return nil
+}
+
+func checkAfter(ids []string) error {
+	if len(ids) > maxAfter {
+		return fmt.Errorf("the task depends on %d tasks; the limit is %d: let one task wait for each group of up to %[2]d, and wait for those tasks", len(ids), maxAfter)
 	}
 	return nil
 }

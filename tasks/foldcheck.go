@@ -22,7 +22,7 @@ func (j *Job) FoldError() error {
 	if j.Disturbed == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", ErrConflict, j.Disturbed)
+	return fmt.Errorf("%w: %s", ErrConflict, text.WithRerunWarning(j.Disturbed))
 }
 
 // foldUse describes how a map has used the namespace of its fold.
@@ -78,7 +78,7 @@ func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, more boo
 		if same, err := c.sameFold(ctx, own, other); err != nil {
 			return err
 		} else if same {
-			return fmt.Errorf("%w: %s", ErrConflict, text.DisturbedFold(job.ID, j.ID, own.begin.Namespace))
+			return fmt.Errorf("%w: %s", ErrConflict, text.WithRerunWarning(text.DisturbedFold(job.ID, j.ID, own.begin.Namespace)))
 		}
 	}
 	return err

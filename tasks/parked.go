@@ -32,6 +32,10 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
+	if before.GetHeard() {
+		remark.Tell(ctx, fmt.Sprintf("task %s runs again, although its client may have seen the failure and repeated the work: "+
+			"check that, because the work would then happen twice", id))
+	}
 	if isEarly(before) && r.GetTask().GetNotBefore() != before.UnusedStart {
 		start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
 		remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", id, start))

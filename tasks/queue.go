@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/taskopts"
 )
 
 // DefaultQueue is the queue of tasks that name none.
@@ -72,19 +73,19 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d/%v", r.Count, r.Per)
 }
 
-// ParseRate parses a rate such as "10/s", "100/m", "5/h" or "1/1m30s". "none" is no limit.
+// ParseRate parses a rate such as "10/s", "100/m", "5/h", "1000/d" or "1/1m30s". "none" is no limit.
 func ParseRate(text string) (Rate, error) {
 	if text == "none" {
 		return Rate{}, nil
 	}
 	count, per, _ := strings.Cut(text, "/")
 	n, err := strconv.Atoi(count)
-	if per == "s" || per == "m" || per == "h" {
+	if per == "s" || per == "m" || per == "h" || per == "d" {
 		per = "1" + per
 	}
-	d, err2 := time.ParseDuration(per)
+	d, err2 := taskopts.ParseDuration(per)
 	if err != nil || err2 != nil || n < 1 || d <= 0 {
-		return Rate{}, fmt.Errorf("%w: %q is not a rate; use 10/s, 100/m, 5/h, 1/1m30s or none", ErrInvalid, text)
+		return Rate{}, fmt.Errorf("%w: %q is not a rate; use 10/s, 100/m, 5/h, 1000/d, 1/1m30s or none", ErrInvalid, text)
 	}
 	return Rate{Count: n, Per: d}, nil
 }

@@ -106,7 +106,7 @@ func Add(n int) string { all += fmt.Sprint(n); return all }`
 	expect(inputs, fold+"--id skips --max-failures -1 --fold skips:Add f.go", exitFailed, "", "1 input failed")
 	expect(inputs, fold+"--id skips --max-failures -1 --timeout 1h --fold skips:Add f.go", exitFailed, "", `"farm job retry" raises that limit`)
 	expect("", "job retry --timeout 1h --retries 1 skips", 0, "", "job skips is")
-	expect("", "job wait skips", 0, `"021"`, "run the map with a new ID")
+	expect("", "job wait skips", 0, `"021"`, "run the map with a new ID; a new job runs all inputs again")
 	expect(inputs, fold+"--retries 1 --fold skips:Add f.go", 0, `"012"`, "")
 
 	expect("", "queue pause held", 0, "", "")

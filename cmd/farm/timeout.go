@@ -11,13 +11,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
 // timeoutFlag returns the flag that limits the time of a whole command. A verb whose own
 // --timeout limits an attempt takes this flag only before the verb.
-func timeoutFlag() *cli.DurationFlag {
-	return &cli.DurationFlag{Name: "timeout", Usage: "give up after `TIME`, with exit code 3"}
+func timeoutFlag() *cmdline.Duration {
+	return cmdline.DurationFlag("timeout", "give up after `TIME`, with exit code 3", nil)
 }
 
 // timeoutEnv is the environment variable that replaces --timeout before the verb.
@@ -28,7 +29,7 @@ const timeoutEnv = "FARM_TIMEOUT"
 var servers = []string{"node", "worker", "dev", "dashboard", "jupyter kernel"}
 
 // commandTimeoutFlag returns --timeout before the verb, which works with every verb.
-func commandTimeoutFlag() *cli.DurationFlag {
+func commandTimeoutFlag() *cmdline.Duration {
 	f := timeoutFlag()
 	f.Usage += " (default: " + timeoutEnv + ", except for node, worker, dev and dashboard)"
 	return f
@@ -84,7 +85,7 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 	if text == "" || slices.Contains(servers, path) {
 		return 0, false, nil
 	}
-	if limit, err = time.ParseDuration(text); err != nil || limit <= 0 {
+	if limit, err = taskopts.ParseDuration(text); err != nil || limit <= 0 {
 		return 0, false, cmdline.UsageErrorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
 	}
 	return limit, true, nil

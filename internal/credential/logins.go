@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -88,21 +87,28 @@ func checkNotEmpty(variable string) error {
 // findStored returns the token of a running local farm or of a login, or nil.
 func findStored(addrs []string) (*Token, error) {
 	for _, dir := range runningFolders() {
-		for _, addr := range addrs {
-			if t := readRunning(filepath.Join(dir, runningFolder, fileName(addr))); t != nil {
-				return t, nil
-			}
+		if t := Announced(dir, addrs); t != nil {
+			return t, nil
 		}
 	}
 	return findLogin(addrs)
+}
+
+// Announced returns the token that a running local farm of this user has put into dir, or nil.
+func Announced(dir string, addrs []string) *Token {
+	for _, addr := range addrs {
+		if t := readRunning(filepath.Join(dir, runningFolder, fileName(addr))); t != nil {
+			return t
+		}
+	}
+	return nil
 }
 
 // LocalFolder returns the folder of this user's local farm that runs at one of the addresses. It returns "" unless that
 // farm belongs to the working directory or to a folder above it.
 func LocalFolder(addrs []string) string {
 	for _, dir := range runningFolders() {
-		announced := func(addr string) bool { return readRunning(filepath.Join(dir, runningFolder, fileName(addr))) != nil }
-		if datafolder.OfLocalFarm(dir) && slices.ContainsFunc(addrs, announced) {
+		if datafolder.OfLocalFarm(dir) && Announced(dir, addrs) != nil {
 			return dir
 		}
 	}

@@ -220,7 +220,7 @@ func dependencies(id string, t *scheduler.Timing) *Refusal {
 	case n == 0 && t.AfterWhen != 0:
 		return invalid("the task has a condition for its dependencies, but depends on no task")
 	case n > scheduler.MaxAfter:
-		return overLimit("the task depends on %d tasks; the limit is %d", n, scheduler.MaxAfter)
+		return overLimit("the task depends on %d tasks; the limit is %d: let one task wait for each group of up to %[2]d, and wait for those tasks", n, scheduler.MaxAfter)
 	}
 	for i, other := range t.After {
 		switch {

@@ -56,7 +56,7 @@ func Parse(text string) (*Spec, error) {
 	if d, ok := strings.CutPrefix(text, "@every "); ok {
 		every, err := time.ParseDuration(strings.TrimSpace(d))
 		if err != nil || every < MinEvery || every%time.Second != 0 {
-			return nil, fmt.Errorf("%w: %q: @every needs a duration in whole seconds, such as 90s", ErrSpec, text)
+			return nil, fmt.Errorf("%w: %q: @every needs a duration in whole seconds, such as 90s; write days as hours, such as 48h", ErrSpec, text)
 		}
 		return &Spec{every: every}, nil
 	}

@@ -27,9 +27,15 @@ func CancelledJob(id string, certain bool) string {
 	return fmt.Sprintf(`job %s %s; repeat its command with "--id %[1]s" to continue the job`, id, what)
 }
 
+// WithRerunWarning completes the advice to run a job under a new ID, for errors and warnings. The
+// fields of a job have the bare advice, because scripts can compare them.
+func WithRerunWarning(advice string) string {
+	return advice + "; a new job runs all inputs again, and repeats what they have done outside farm"
+}
+
 // JobNeedsLevel returns the reason why a farm below feature level 3 does not continue a cancelled job.
 func JobNeedsLevel(id string) string {
-	return fmt.Sprintf("job %s is cancelled and may lack the end of its input, which a farm below feature level 3 does not record: upgrade all nodes to continue the job, or run it again with another ID", id)
+	return WithRerunWarning(fmt.Sprintf("job %s is cancelled and may lack the end of its input, which a farm below feature level 3 does not record: upgrade all nodes to continue the job, or run it again with another ID", id))
 }
 
 // StoppedJob returns the sentence about a job that has reached its limit with the given number of failed inputs. The last

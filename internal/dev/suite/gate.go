@@ -29,7 +29,7 @@ var gateChoices = map[string]choice{
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
-		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
+		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerFindsFarmDev", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{
 		"TestMixedVersions", "TestReleasedAPI", "TestReleasedBackups", "TestReleasedData", "TestSecuredData", "TestStoredChunks",

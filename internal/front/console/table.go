@@ -27,7 +27,7 @@ const (
 func (s *Streams) Table(head ...string) *Table { return &Table{s: s, head: head} }
 
 // KeepReadable names the column that must remain readable, and the optional columns that are
-// omitted for it.
+// omitted for it. The table need not have each optional column.
 func (t *Table) KeepReadable(cause string, optional ...string) *Table {
 	t.cause, t.optional = cause, optional
 	return t
@@ -132,6 +132,9 @@ func (t *Table) omitColumns(widths []int, cause int) {
 	for _, emptyOnly := range []bool{true, false} {
 		for _, name := range t.optional {
 			i := slices.Index(t.head, name)
+			if i < 0 {
+				continue
+			}
 			hasValue := slices.ContainsFunc(t.rows, func(r []string) bool { return r[i] != "-" })
 			if tooWide() && (!emptyOnly || !hasValue) {
 				widths[i] = 0

@@ -13,6 +13,7 @@ import (
 	"farm/internal/front/jupyter/protocol"
 	"farm/internal/front/usage"
 	"farm/internal/front/view"
+	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -190,7 +191,7 @@ func (r *run) who(step) error {
 
 // setTimeout runs %timeout.
 func (r *run) setTimeout(s step) error {
-	d, err := time.ParseDuration(s.args[0])
+	d, err := taskopts.ParseDuration(s.args[0])
 	if err != nil || d <= 0 {
 		return usage.Errorf("%%timeout needs a duration above 0, such as 90s or 2h, not %s", console.QuoteStart(s.args[0]))
 	}

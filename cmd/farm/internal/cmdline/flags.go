@@ -52,16 +52,6 @@ func LabelFlag(usage string, to *map[string]string) cli.Flag {
 	})
 }
 
-// DurationFlag returns a flag for a time, which can have days, as in 7d.
-func DurationFlag(name, usage string, to *time.Duration) *cli.GenericFlag {
-	return &cli.GenericFlag{Name: name, Usage: usage, Value: Setter(func(text string) (err error) {
-		if *to, err = taskopts.ParseDuration(text); err != nil {
-			return errors.New("is not a duration such as 90s, 1h30m or 7d")
-		}
-		return nil
-	})}
-}
-
 // notValid returns the error of a Setter for the error of a parser, which can be nil.
 func notValid(err error) error {
 	if err != nil {
@@ -131,8 +121,8 @@ func Reword(flags []cli.Flag, name, old, text string) {
 
 // setBackoff corrects the value of --backoff. In package tasks, 0 means the default, and a negative
 // number means no wait.
-func setBackoff(to *time.Duration) func(*cli.Context, any) error {
-	return func(*cli.Context, any) error {
+func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
+	return func(*cli.Context, time.Duration) error {
 		if *to < 0 {
 			return UsageErrorf("--backoff cannot be negative")
 		}
@@ -200,8 +190,8 @@ func FlagError(path string, flags []cli.Flag, err error) error {
 			if _, err := strconv.ParseFloat(strings.Trim(value, `"`), 64); err == nil {
 				reason = "is not a whole number in the permitted range"
 			}
-			if slices.ContainsFunc(flags, func(f cli.Flag) bool { _, ok := f.(*cli.DurationFlag); return ok && f.Names()[0] == name }) {
-				reason = "is not a duration such as 90s or 1h30m"
+			if slices.ContainsFunc(flags, func(f cli.Flag) bool { _, ok := f.(*Duration); return ok && f.Names()[0] == name }) {
+				reason = "is not a duration such as 90s, 1h30m or 7d"
 			}
 		}
 		return UsageErrorf("%s: %s %s %s", path, Dashed(name), value, reason)

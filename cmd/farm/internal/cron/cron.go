@@ -118,7 +118,7 @@ func (a *actions) cronAddCommand() *cli.Command {
 			&cli.StringFlag{Name: "tz", Usage: "read the times in `ZONE`, such as Europe/Berlin (default: UTC)", Destination: &o.schedule.Zone},
 			&cli.StringFlag{Name: "catch-up", Usage: "after an interruption, submit tasks for `WHICH` of the missed times: none, one (the newest) or all. A time counts as missed after a minute", Value: "none", Destination: (*string)(&o.schedule.CatchUp)},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an existing schedule", Destination: &o.schedule.Replace},
-			&cli.DurationFlag{Name: "deadline", Usage: "let the task fail if it has not finished `TIME` after its submission", Destination: &o.Task.Within})...),
+			cmdline.DurationFlag("deadline", "let the task fail if it has not finished `TIME` after its submission", &o.Task.Within))...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
 			args, after := work.SplitArgs(args)
 			if err := cmdline.CountArgs(c, args, 2, 3); err != nil {

@@ -252,7 +252,7 @@ func (a *actions) jobWaitCommand() *cli.Command {
 		Description: "Show the progress, and print the value of the last fold if the job has one. The exit code is 1 if the job " +
 			"failed or was cancelled. A job that has not received the end of its input does not end, and the command says so. " +
 			"Ctrl-C ends the waiting, not the job.",
-		Flags: cmdline.ClientFlags(&cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
+		Flags: cmdline.ClientFlags(cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
 				return cmdline.UsageErrorf("job wait: --timeout cannot be negative")
@@ -323,7 +323,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 // tellFoldOrder warns if the fold of a job has not kept the order of the inputs.
 func (a *actions) tellFoldOrder(j *tasks.Job) {
 	if j.OutOfOrder {
-		a.io.Message("warning: %s", text.FoldOutOfOrder(j.ID))
+		a.io.Message("warning: %s", text.WithRerunWarning(text.FoldOutOfOrder(j.ID)))
 	}
 }
 
@@ -349,7 +349,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	}
 	a.noteIncomplete(j)
 	if j.Disturbed != "" {
-		a.io.Message("%s", j.Disturbed)
+		a.io.Message("%s", text.WithRerunWarning(j.Disturbed))
 	}
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)

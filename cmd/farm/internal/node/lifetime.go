@@ -43,8 +43,8 @@ type lifeOptions struct {
 
 func (o *lifeOptions) lifeFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "lifetime", Usage: "end within `TIME`, and take no task whose --duration is longer than the rest; 0 means no limit (default: until the end of a Slurm allocation)", Destination: &o.lifetime},
-		&cli.DurationFlag{Name: "idle-exit", Usage: "end after this `TIME` without a task. With --slurm, an idle allocation ends after 5m unless you set it (default: never)", Destination: &o.idleExit},
+		cmdline.DurationFlag("lifetime", "end within `TIME`, and take no task whose --duration is longer than the rest; 0 means no limit (default: until the end of a Slurm allocation)", &o.lifetime),
+		cmdline.DurationFlag("idle-exit", "end after this `TIME` without a task. With --slurm, an idle allocation ends after 5m unless you set it (default: never)", &o.idleExit),
 	}
 }
 

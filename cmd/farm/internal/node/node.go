@@ -83,8 +83,8 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
 			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
-			&cli.DurationFlag{Name: "patience", Usage: "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", Destination: &o.Patience},
-			&cli.DurationFlag{Name: "snapshot-every", Usage: "check every `TIME` whether the log has too many entries (default: 20s)", Destination: &o.SnapshotEvery},
+			cmdline.DurationFlag("patience", "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &o.Patience),
+			cmdline.DurationFlag("snapshot-every", "check every `TIME` whether the log has too many entries (default: 20s)", &o.SnapshotEvery),
 		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.Allow), o.monitorFlags(), o.pageFlags(), o.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}

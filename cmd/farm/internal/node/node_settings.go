@@ -166,7 +166,7 @@ func fitsFlag(f cli.Flag, value any) bool {
 
 func expectedValue(f cli.Flag) string {
 	switch f.(type) {
-	case *cli.DurationFlag:
+	case *cmdline.Duration:
 		return `a duration such as "90s"`
 	case *cli.BoolFlag:
 		return "true or false"

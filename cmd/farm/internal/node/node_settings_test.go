@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
 )
 
 // loadedSettings returns the flags of "farm node" after loadSettings. file is the content of the
@@ -54,7 +56,7 @@ func TestSettingsSources(t *testing.T) {
 func TestSettingsCoverAllFlags(t *testing.T) {
 	for _, f := range withoutFlags((&actions{}).nodeCommand(nil).Flags, "config", "check") {
 		name, value := f.Names()[0], "1"
-		if _, ok := f.(*cli.DurationFlag); ok {
+		if _, ok := f.(*cmdline.Duration); ok {
 			value = "1s"
 		}
 		if other, ok := map[string]string{"label": "a=b", "memory": "1GiB", "own-memory": "1GiB", "cache-size": "1GiB", "folder-size": "1GiB", "resource": "gpu=1"}[name]; ok {

@@ -17,7 +17,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/connect"
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/credential"
@@ -58,16 +57,19 @@ type workerOptions struct {
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	var o workerOptions
+	drainTimeout := cmdline.DurationFlag("drain-timeout", "after SIGTERM, give running attempts this `TIME`", &o.drainTimeout)
+	drainTimeout.Value = worker.DefaultDrainTimeout
 	cmd := &cli.Command{
 		Name:        "worker",
 		Usage:       "run tasks on this machine, or list, drain and stop workers",
-		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --ssh HOSTS [flags]\nfarm worker --slurm OPTIONS [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
+		UsageText:   "farm worker [--join HOST:PORT [--token TOKEN]] [flags]\nfarm worker --ssh HOSTS [flags]\nfarm worker --slurm OPTIONS [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
 			"Ending: After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
-			"Joining: With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
+			"Joining: Without --join, a token, --config and FARM_ADDR, the worker joins the \"farm dev\" of this folder or of one above it. " +
+			"With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
 			"of a running farm, which it finds through --join or like any other command, and needs the role admin. --slurm does the same in allocations of Slurm. " +
 			"docs/workers.md has the details.\n\n" +
 			"Settings: Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
@@ -79,10 +81,10 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN`; other users of this machine can read it in the list of processes"},
 			&cli.StringFlag{Name: "token-file", Usage: "read the token from `FILE`"},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.slots},
-			&cli.DurationFlag{Name: "patience", Usage: "while this worker is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", Destination: &o.patience},
+			cmdline.DurationFlag("patience", "while this worker is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &o.patience),
 			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
 			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
-			&cli.DurationFlag{Name: "drain-timeout", Usage: "after SIGTERM, give running attempts this `TIME`", Value: worker.DefaultDrainTimeout, Destination: &o.drainTimeout},
+			drainTimeout,
 		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.allow), o.lifeFlags(), o.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
@@ -131,10 +133,7 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	var tokenErr, joinErr, logErr, limitErr, allowErr error
 	hideToken(c, &o.allow, "token-file")
 	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
-	o.join, joinErr = connect.SplitAddrs(c.String("join"))
-	if c.String("join") == "" {
-		joinErr = cmdline.UsageErrorf(`worker: name a node of the farm with --join HOST:PORT; "farm node list" shows the addresses`)
-	}
+	joinErr = o.findFarm(c)
 	o.log, logErr = o.logger("worker", s)
 	o.name, o.machine = cmp.Or(o.name, uniqueName()), offer.Detect()
 	if o.tunnel.InAllocation() {

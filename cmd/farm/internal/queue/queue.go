@@ -4,6 +4,8 @@ package queue
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -37,7 +39,7 @@ func (a *actions) queueLsCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list queues", UsageText: "farm queue list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "List paused queues, and queues with limits or with unfinished or parked tasks. \"Delayed\" tasks wait for a time " +
 			"or for other tasks. \"Parked\" tasks have failed, and wait for \"farm task retry\" or \"farm task remove\". \"Limited\" " +
-			"tasks wait only because of a limit or a pause.",
+			"tasks wait only because of a limit or a pause. If a queue limits the rate or the concurrency of its keys, a terminal gets the column PER KEY.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			list, err := conn.Queues(ctx)
 			if err != nil {
@@ -49,7 +51,12 @@ func (a *actions) queueLsCommand() *cli.Command {
 }
 
 func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
-	t := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS")
+	head := []string{"QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS"}
+	showsKeyLimits := a.io.OutTerm && slices.ContainsFunc(list, func(q *tasks.Queue) bool { return keyLimitsText(q) != "" })
+	if showsKeyLimits {
+		head = append(head, "PER KEY")
+	}
+	t := a.io.Table(head...).KeepReadable("PER KEY", "KEYS", "LIMITED", "DELAYED")
 	for _, q := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Queue(q)); err != nil {
@@ -57,12 +64,28 @@ func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
 			}
 			continue
 		}
-		t.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys)
+		row := []any{q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys}
+		if showsKeyLimits {
+			row = append(row, keyLimitsText(q))
+		}
+		t.Row(row...)
 	}
 	if !asJSON {
 		t.Print()
 	}
 	return nil
+}
+
+// keyLimitsText returns the limits of each key, such as "100/m, 2 at a time", or "" without any.
+func keyLimitsText(q *tasks.Queue) string {
+	var limits []string
+	if q.KeyRate.Count > 0 {
+		limits = append(limits, q.KeyRate.String())
+	}
+	if q.KeyConcurrency > 0 {
+		limits = append(limits, fmt.Sprintf("%d at a time", q.KeyConcurrency))
+	}
+	return strings.Join(limits, ", ")
 }
 
 func limitText(n int) string {

@@ -70,7 +70,7 @@ func (o *submitOptions) flags() []cli.Flag {
 		work.OutDirFlag(&o.outDir),
 		&cli.GenericFlag{Name: "at", Usage: "start the task at `TIME`, for example " + exampleDate, Value: cmdline.Setter(o.setStart)},
 		&cli.GenericFlag{Name: "deadline", Usage: "let the task fail if it has not finished by `TIME`: a duration from now, such as 90s, or a date such as " + exampleDate, Value: cmdline.Setter(o.setDeadline)},
-		cmdline.ListFlag("after", "start the task when the tasks `ID,...` have succeeded", func(all []string) error {
+		cmdline.ListFlag("after", "start the task when the tasks `ID,...` have succeeded. The limit is 100 tasks", func(all []string) error {
 			t.After = all
 			return nil
 		}),
@@ -227,6 +227,10 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		}
 		work.SaveFailedFiles(ctx, a.io, conn, info, outDir)
 		return err
+	}
+	leavesNothing := t.Namespace == "" && t.Call == "" && info.Stdout == "" && info.Stderr == ""
+	if leavesNothing && src.OnlyDeclaresFunctions() {
+		a.io.Message(`%s only declares functions, so it has no result: call one with "farm map --call NAME", or keep them for later cells with --ns`, src.Name)
 	}
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
 }

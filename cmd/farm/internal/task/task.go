@@ -46,7 +46,9 @@ func (a *actions) taskLsCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
 			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one. " +
-			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source.",
+			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source. " +
+			"If tasks call handlers, a terminal gets the column HANDLER.\n\n" +
+			"Without a filter or --limit, the table on a terminal leaves out the succeeded tasks of jobs, such as batches and folds.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
 				"Of the failed tasks in \"farm status\", unconfirmed selects the calls whose callers may know of the failure, and unheard the rest. "+
@@ -58,52 +60,18 @@ func (a *actions) taskLsCommand() *cli.Command {
 				return cmdline.UsageErrorf("task list: --limit must be positive")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return a.runTaskLs(ctx, conn, f, c.Bool("json"))
+				list, err := conn.List(ctx, f)
+				if err != nil {
+					return err
+				}
+				hasSelection := isSelective(&f) || f.State != "" || c.IsSet("limit")
+				if a.io.OutTerm && !hasSelection && !c.Bool("json") {
+					return a.showWithoutBatches(ctx, conn, list, f.Limit)
+				}
+				return a.showTasks(list, c.Bool("json"))
 			})
 		}),
 	}
-}
-
-func (a *actions) runTaskLs(ctx context.Context, conn *connect.Connection, f tasks.Filter, asJSON bool) error {
-	list, err := conn.List(ctx, f)
-	if err != nil {
-		return err
-	}
-	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
-	methodColumn := len(head) // scripts count the columns
-	if a.io.OutTerm {
-		methodColumn = slices.Index(head, "QUEUE")
-	}
-	showsMethods := slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" })
-	if showsMethods {
-		head = slices.Insert(head, methodColumn, "METHOD")
-	}
-	sourceColumn := slices.Index(head, "NAMESPACE")
-	showsSources := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Source != "" })
-	if showsSources {
-		head = slices.Insert(head, sourceColumn, "SOURCE")
-	}
-	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
-	for _, i := range list {
-		if asJSON {
-			if err := a.io.PrintJSON(view.Task(i)); err != nil {
-				return err
-			}
-			continue
-		}
-		row := []any{i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i)}
-		if showsMethods {
-			row = slices.Insert(row, methodColumn, any(view.MethodText(i)))
-		}
-		if showsSources {
-			row = slices.Insert(row, sourceColumn, any(i.Source))
-		}
-		t.Row(row...)
-	}
-	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
-		t.Print()
-	}
-	return nil
 }
 
 // taskDuration returns the duration of the last attempt, or "" if the task has not finished.
@@ -258,7 +226,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
 		Description: "For the function main of a program, print its output. The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
 			"created, if it was submitted with --out-dir or --keep-files. For the ID of a loop, wait until it has ended, failed or stopped.",
-		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), &cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
+		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
 				return cmdline.UsageErrorf("task wait: --timeout cannot be negative")

@@ -39,6 +39,7 @@ func (a *actions) taskRetryCommand() *cli.Command {
 			"It also ends the wait for a change of a namespace. " +
 			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once.\n\n" +
 			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
+			"For any other failed task, check first whether its client has repeated the work: the command warns, but retries it. " +
 			"No selection retries a call of a token with the role call.",
 		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: refuseRetryOfLoop, inOrder: true})
 }
