@@ -2,7 +2,9 @@ package replica
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -175,5 +177,19 @@ func testUnorderedStep(x teller) {
 		if len(r.Notices) != warnings {
 			x.t.Errorf("step %s has the notices %q", task.ID, r.Notices)
 		}
+	}
+}
+
+// A client of release 0.8 replaces the content, and leaves only a task with a certain ID.
+func testUndoOfEarlierClient(x teller) {
+	v := x.group("earlier0", "earlier1")
+	task := tasks.Task{ID: "earlier", Source: "n++"}
+	x.must(x.step(v, task.ID, task.Source))
+	x.must(x.Namespace("earlier0").Set(x.ctx, "n", 0))
+	_, err := x.Run(x.ctx, tasks.Task{ID: fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(task.ID))), Source: "0"})
+	x.must(err)
+	for _, resumed := range []*tasks.View{nil, v} {
+		_, err = v.Step(x.ctx, task, tasks.StepOptions{Resume: resumed})
+		x.fails(err, tasks.ErrConflict, "was undone")
 	}
 }

@@ -18,7 +18,7 @@ func TestSteps(t *testing.T) {
 		"rights": testStepRights, "undo": testUndo, "single": testStepAfterSingleTask, "resume": testPartialResume,
 		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
-		"overtaken": testOvertakenCell, "unordered": testUnorderedStep,
+		"overtaken": testOvertakenCell, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}

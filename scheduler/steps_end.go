@@ -53,7 +53,7 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
-		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.membersToRestore(x)) > 0
+		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.partsToRestore(x)) > 0
 		if !x.isLoop() {
 			x.undoneBy = s.access.actor
 		}
@@ -61,10 +61,10 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	return Result{Code: OK}
 }
 
-// membersToRestore returns the positions of the existing namespaces that a step has changed.
-func (s *State) membersToRestore(x *stepRecord) []int {
+// partsToRestore returns the positions of the existing namespaces that a step has changed.
+func (s *State) partsToRestore(x *stepRecord) []int {
 	isRemoved := func(position int) bool { return !s.namespaces.getOrEmpty(x.group[position]).Exists() }
-	return slices.DeleteFunc(x.positionsWith(memberChanged), isRemoved)
+	return slices.DeleteFunc(x.positionsWith(partChanged), isRemoved)
 }
 
 // stepChangeAllowed checks a command against its step, which can be nil.
@@ -94,9 +94,9 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 	return Result{Code: OK}
 }
 
-// undoAllowed checks that an undo would restore a member, and lose no other work there.
+// undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
 func (s *State) undoAllowed(x *stepRecord, position int) Result {
-	n, flags := s.namespaces.get(x.group[position]), x.members[position]
+	n, flags := s.namespaces.get(x.group[position]), x.parts[position]
 	if n == nil {
 		return Result{Code: OK}
 	}
@@ -108,14 +108,14 @@ func (s *State) undoAllowed(x *stepRecord, position int) Result {
 			return refuse(Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
 		}
 	}
-	if flags&memberChanged == 0 || !n.Exists() {
+	if flags&partChanged == 0 || !n.Exists() {
 		return Result{Code: OK}
 	}
 	return s.namespaces.canUndo(n, x.serial)
 }
 
-func (x *stepRecord) hasChangedMember() bool {
-	return slices.ContainsFunc(x.members, func(flags memberFlags) bool { return flags&memberChanged != 0 })
+func (x *stepRecord) hasChangedPart() bool {
+	return slices.ContainsFunc(x.parts, func(flags partFlags) bool { return flags&partChanged != 0 })
 }
 
 // isEnding reports whether a later portion will remove a live task.

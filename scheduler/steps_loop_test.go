@@ -44,7 +44,7 @@ func TestLaterStepHidesNoReset(t *testing.T) {
 		}
 		s.runHeads()
 		if got := s.state.StepDetails("l", nil).Reset; !slices.Equal(got, []int{0}) {
-			t.Errorf("with fails=%t, the reset members are %v", fails, got)
+			t.Errorf("with fails=%t, the reset positions are %v", fails, got)
 		}
 	}
 }

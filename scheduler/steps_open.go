@@ -122,7 +122,7 @@ func (s *State) hasLeftNothing(x *stepRecord) bool {
 
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
-	x := &stepRecord{id: c.ID, group: c.Group, members: make([]memberFlags, len(c.Group))}
+	x := &stepRecord{id: c.ID, group: c.Group, parts: make([]partFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
 	if r := firstRefusal(s.claimIDs(c, x), s.spaceForStep(x)); r.Code != OK {
 		return r
@@ -216,11 +216,11 @@ func takenByLoop(id string) Result {
 func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	task := c.Task.asStepTask()
 	isSame := bytes.Equal(x.task.Body, task.Body) && s.sameKindAndFiles(task, x.task.Options)
-	isAtRest := x.needsRepair() || x.round == x.done
+	isStill := x.needsRepair() || x.round == x.done
 	switch {
 	case !slices.Equal(c.Group, x.group):
 		return refuse(Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", x.id)
-	case !isSame && (!c.Resume || !isAtRest):
+	case !isSame && (!c.Resume || !isStill):
 		return refuse(Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", x.id)
 	case c.Rounds < x.round:
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
@@ -235,7 +235,7 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
 	x.rounds, x.stopping = c.Rounds, false
-	if isAtRest {
+	if isStill {
 		x.refusal, x.refused = "", false
 		s.setStepTask(x, task)
 		x.beginResume(s.Order)

@@ -81,8 +81,8 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		return nil
 	}
 	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
-	v.Changed = s.membersToRestore(x)
-	for i := range x.members {
+	v.Changed = s.partsToRestore(x)
+	for i := range x.parts {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
 		if s.namespaces.wasReset(x, i) {
@@ -108,10 +108,10 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 }
 
 // StepsIn reports whether a namespace has a live cell of a plain step, and returns the loops
-// with this member that are in the middle of a round.
+// with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
 	for _, x := range s.steps.loops {
-		if _, isMember := x.positions[namespace]; isMember && x.round > x.done && !x.undone {
+		if _, inGroup := x.positions[namespace]; inGroup && x.round > x.done && !x.undone {
 			loops = append(loops, x.id)
 		}
 	}
@@ -125,8 +125,8 @@ func (s *State) RoundOf(t *TaskRecord) (round uint64, position int, group []stri
 	if x == nil {
 		return 0, -1, nil
 	}
-	position, isMember := x.positions[t.Namespace]
-	if !isMember {
+	position, inGroup := x.positions[t.Namespace]
+	if !inGroup {
 		position = -1
 	}
 	return max(x.round, 1), position, x.group

@@ -19,7 +19,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
 	if more := len(names) - len(x.group); more >= 0 && !slices.Equal(names, x.group) {
-		x.group, x.members = names, append(x.members, make([]memberFlags, more)...)
+		x.group, x.parts = names, append(x.parts, make([]partFlags, more)...)
 		x.moveCell(int(moved.aloneAt))
 		s.steps.define(x)
 	}
@@ -45,8 +45,8 @@ func (x *stepRecord) withMovedCell(names []string) *stepRecord {
 	moved := &stepRecord{id: x.id, stepProgress: x.stepProgress, live: x.live}
 	moved.group = slices.Concat(x.group, names[len(x.group):])
 	moved.group[x.aloneAt] = names[x.aloneAt]
-	moved.members = make([]memberFlags, len(names))
-	copy(moved.members, x.members)
+	moved.parts = make([]partFlags, len(names))
+	copy(moved.parts, x.parts)
 	moved.moveCell(to)
 	return moved
 }
@@ -55,7 +55,7 @@ func (x *stepRecord) withMovedCell(names []string) *stepRecord {
 func (x *stepRecord) moveCell(to int) {
 	from := int(x.aloneAt)
 	x.aloneAt = uint64(to)
-	x.members[from], x.members[to] = x.members[to], x.members[from]
+	x.parts[from], x.parts[to] = x.parts[to], x.parts[from]
 	if messages := x.held[from]; messages != nil {
 		delete(x.held, from)
 		x.held[to] = messages
@@ -72,7 +72,7 @@ func (s *State) groupAllowed(x *stepRecord, names []string) Result {
 		}
 	}
 	for i := range names {
-		if i < len(x.members) && x.members[i]&cellSucceeded != 0 {
+		if i < len(x.parts) && x.parts[i]&cellSucceeded != 0 {
 			continue
 		}
 		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
@@ -84,16 +84,16 @@ func (s *State) groupAllowed(x *stepRecord, names []string) Result {
 
 // isVacant reports whether nothing of a plain step refers to a position.
 func (s *State) isVacant(x *stepRecord, position int) bool {
-	return x.live == 0 && x.members[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+	return x.live == 0 && x.parts[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
 }
 
-// expectAgain records whether the client of a repeated step will submit the cell of a member.
+// expectAgain records whether the client of a repeated step will submit the cell for a position.
 func (s *State) expectAgain(x *stepRecord, position int, isResumed bool) {
 	t := s.Task(x.cellID(0, position))
 	if t == nil && !isResumed { // a cell that has expired or was removed runs again
-		x.members[position] &^= cellSucceeded
+		x.parts[position] &^= cellSucceeded
 	}
-	if x.members[position]&cellSucceeded != 0 {
+	if x.parts[position]&cellSucceeded != 0 {
 		return
 	}
 	hasFailed := t != nil && (t.State == Failed || t.State == Cancelled)
