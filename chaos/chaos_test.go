@@ -52,7 +52,7 @@ func buildAndRun(m *testing.M) int {
 
 //farm:short
 func TestKilledNodes(t *testing.T) {
-	runScenarios(t, sample(t, "nodes"))
+	runScenarios(t, sample(t, "nodes", "kill-node", "kill-leader"))
 }
 
 func TestSampleOfScenarios(t *testing.T) {

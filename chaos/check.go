@@ -39,6 +39,7 @@ func (x *run) check(ctx context.Context) error {
 	}
 	x.count(ops)
 	x.checkTasks(ops, ends)
+	x.checkReplays(ends)
 	if err := x.checkValues(ctx, cl, ops, ends); err != nil {
 		return err
 	}

@@ -146,15 +146,27 @@ func (x *run) kill(nodes ...*node) error {
 }
 
 // killAndRestart kills nodes and starts them again after a random time. If a majority is
-// left, it first waits until the cluster acknowledges new calls.
-func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (string, error) {
+// left, it first waits until the cluster acknowledges new calls, and has replayed the witness.
+func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (_ string, err error) {
+	keepsMajority := 2*len(nodes) < len(x.cluster.members())
+	var witness *tasks.Submitted
+	if x.scenario.needsReplays && keepsMajority {
+		if witness, err = x.placeWitness(ctx, nodes[0]); err != nil {
+			return "", err
+		}
+	}
 	acked := x.history.nextAck()
 	before := processIDs(nodes)
 	if err := x.kill(nodes...); err != nil {
 		return "", err
 	}
-	if 2*len(nodes) < len(x.cluster.members()) {
+	if keepsMajority {
 		if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+			return "", err
+		}
+	}
+	if witness != nil {
+		if err := x.awaitReplay(ctx, witness, nodes[0]); err != nil {
 			return "", err
 		}
 	}

@@ -89,6 +89,7 @@ type Report struct {
 	After        Usage                      `json:"usage_after"`
 	Violations   []Violation                `json:"violations"`
 	Folder       string                     `json:"folder,omitempty"` // folder of the run, if it was kept
+	Replayed     int                        `json:"replayed"`         // tasks that lost their worker and succeeded on another one
 }
 
 // FaultCount returns how often each fault was injected in several runs.
@@ -123,10 +124,10 @@ func (r *Report) WriteText(w io.Writer) {
 // by a table of the faults.
 func WriteTable(w io.Writer, reports []*Report) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "SCENARIO\tFAULTS\tACKNOWLEDGED\tREADS\tLOST\tDUPLICATED\tSTALE\tREFUSED\tUNAVAILABLE\tBROKEN PROMISES")
+	fmt.Fprintln(t, "SCENARIO\tFAULTS\tACKNOWLEDGED\tREADS\tLOST\tDUPLICATED\tSTALE\tREFUSED\tUNAVAILABLE\tBROKEN PROMISES\tREPLAYED")
 	all := &Report{Scenario: "all"}
 	line := func(r *Report, faults, broken int) {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\n", r.Scenario, faults, r.Acknowledged, r.Reads, r.Lost, r.Duplicated, r.Stale, r.Refused, r.Unavailable.Seconds(), broken)
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\t%d\n", r.Scenario, faults, r.Acknowledged, r.Reads, r.Lost, r.Duplicated, r.Stale, r.Refused, r.Unavailable.Seconds(), broken, r.Replayed)
 	}
 	faults, broken := 0, 0
 	for _, r := range reports {
@@ -134,6 +135,7 @@ func WriteTable(w io.Writer, reports []*Report) {
 		faults, broken = faults+len(r.Faults), broken+len(r.Violations)
 		all.Acknowledged, all.Reads, all.Lost, all.Duplicated = all.Acknowledged+r.Acknowledged, all.Reads+r.Reads, all.Lost+r.Lost, all.Duplicated+r.Duplicated
 		all.Stale, all.Refused, all.Unavailable = all.Stale+r.Stale, all.Refused+r.Refused, max(all.Unavailable, r.Unavailable)
+		all.Replayed += r.Replayed
 	}
 	line(all, faults, broken)
 	_ = t.Flush()

@@ -27,6 +27,7 @@ type Scenario struct {
 	fromRelease   bool     // the nodes begin with the last release
 	lastFault     string   // name of a fault that cannot be undone, and follows all others
 	needsRefusals bool     // the run fails if farm did not refuse any late report
+	needsReplays  bool     // each kill hits a running task, and the run fails if no task was replayed
 	needsDamage   bool     // the run fails if farm did not find any damage
 	measuresGaps  bool     // measure the longest time without a finished cell
 }
@@ -50,7 +51,7 @@ func Scenarios() []Scenario {
 	return []Scenario{
 		{Name: "contexts", About: "child processes die, killed from outside and by their tasks",
 			Faults: []string{"kill-context", "kill-context", "kill-context"}, Traffic: Traffic{Clients: 24, Mix: mixWith(everyday, map[string]int{opKill: 6, opLong: 20, opFail: 6}), Pause: 20 * time.Millisecond}},
-		{Name: "nodes", About: "one node dies", Faults: []string{"kill-node", "kill-leader"}, Traffic: busy},
+		{Name: "nodes", About: "one node dies", Faults: slices.Repeat([]string{"kill-node", "kill-leader"}, 3), Traffic: busy, needsReplays: true},
 		{Name: "majority", About: "most nodes or all nodes die at once", Faults: []string{"kill-majority", "kill-all"}, Traffic: busy},
 		{Name: "pauses", About: "the leader's process stops, and continues when another node leads", Faults: []string{"pause-leader", "read-old-leader"}, Traffic: reading},
 		{Name: "zombies", About: "workers stop until farm considers them lost, and then report their attempts", Faults: []string{"pause-worker"},

@@ -45,6 +45,7 @@ var needed = map[string][]string{
 	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
 	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
 	"the stored history of farm chaos names the code that has answered a read":              {"chaos.Op.Line"},
+	"the report of farm chaos counts replayed tasks":                                        {"chaos.Report.Replayed"},
 	"the leader authorizes, places and counts the reads of objects, which have no command": {
 		"scheduler.State.TakesRead", "scheduler.Token.CoversMethod", "replica/monitor.Metrics.ReadEnded",
 	},

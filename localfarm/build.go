@@ -7,7 +7,7 @@ import (
 )
 
 // Build builds the farm command into dir and returns its path. It is for tests. It needs
-// the go command and a working directory inside this module.
+// the go command and a working directory inside this module, or in a workspace that uses it.
 func Build(dir string) (binary string, err error) {
 	binary = filepath.Join(dir, "farm")
 	// Unlike "go build", "go run" keeps the linked program in the build cache, so that all tests share one

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,8 @@ const (
 	// checkTimeout limits one health check of a node that starts.
 	checkTimeout = time.Second
 )
+
+var errStopped = errors.New("the farm is stopped")
 
 // ClusterOptions configure a local farm.
 type ClusterOptions struct {
@@ -105,8 +108,9 @@ type Cluster struct {
 type nodeProcess struct {
 	cmd      *exec.Cmd
 	exited   chan struct{}
-	err      error // exit status; valid after exited is closed
-	stopping bool  // the node was told to stop; guarded by Cluster.mu
+	err      error       // exit status; valid after exited is closed
+	served   atomic.Bool // awaitServing has seen the node ready
+	stopping bool        // the node was told to stop; guarded by Cluster.mu
 }
 
 // Start starts a farm. It returns when all nodes are ready, one is the leader, and all
@@ -181,6 +185,10 @@ func (c *Cluster) openFolder(base int) error {
 		return fmt.Errorf("%w: it can have 1 to %d nodes, not %d", ErrNodes, maxNodes, c.opt.Nodes)
 	}
 	if c.opt.Binary == "" {
+		// A test that lacks Binary starts itself as each node, and each of these would start three more.
+		if len(os.Args) > 2 && os.Args[1] == "node" && os.Args[2] == "--data" {
+			return errors.New("this program cannot be a node: set ClusterOptions.Binary to the farm command")
+		}
 		if c.opt.Binary, err = os.Executable(); err != nil {
 			return err
 		}
@@ -297,7 +305,7 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopped {
-		return errors.New("the farm is stopped")
+		return errStopped
 	}
 	if p := c.procs[i]; p != nil && !p.hasExited() {
 		return fmt.Errorf("node %s is already running", n.ID)
@@ -357,9 +365,11 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 		r, err := health.Check(check, &healthpb.HealthCheckRequest{})
 		cancel()
 		if err == nil && r.Status == healthpb.HealthCheckResponse_SERVING {
+			p.served.Store(true)
 			return nil
 		}
 		if status.Code(err) == codes.Unauthenticated && c.token == nil {
+			p.served.Store(true)
 			return nil // "farm secure" has closed the running farm, and the node knows it
 		}
 		if status.Code(err) == codes.Unauthenticated {
@@ -422,6 +432,11 @@ func (c *Cluster) Token() string {
 		return ""
 	}
 	return c.token.Text()
+}
+
+// Dial returns a client of all nodes, with all rights. The caller must close it.
+func (c *Cluster) Dial(ctx context.Context) (*tasks.Client, error) {
+	return tasks.Options{Token: c.Token(), NoToken: c.token == nil}.Dial(ctx, c.Addrs()...)
 }
 
 // Connect returns a gRPC connection to node i, with all rights.

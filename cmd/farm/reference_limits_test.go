@@ -122,6 +122,8 @@ var limitTables = []struct {
 		{"remembered keys of HTTP requests that cancel, retry or remove", "scheduler.MaxReceipts", "number"},
 		{"failed or lost concurrent attempts after which a task gets no further second attempt", "scheduler.maxMishaps", "number"},
 		{"slots that `-j` gives a local farm", "cmd/farm/internal/connect.maxLeastSlots", "number"},
+		{"shortest time of `farm dev --kill-every`", "cmd/farm/internal/dev.minKillEvery", "time"},
+		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/dev.maxKillEvery", "time"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
 		{"the same if they are very short, and farm chooses the number", "internal/taskopts/batches.Large", "number"},
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},

@@ -27,7 +27,7 @@ var gateChoices = map[string]choice{
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
+		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
 	}},

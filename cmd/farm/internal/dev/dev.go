@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/sync/errgroup"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/localfarm"
-	"farm/tasks"
 	"farm/worker"
 )
 
@@ -42,6 +42,7 @@ type devOptions struct {
 	open          bool
 	noSandbox     bool
 	noWork        bool
+	killEvery     time.Duration
 	offer         offer.Offer
 }
 
@@ -64,6 +65,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this machine, and leave them to workers", Destination: &o.noWork},
+			cmdline.DurationFlag("kill-every", "kill and restart a node every `DURATION`, from 1s to 1h, the leader and a follower in turn; see docs/faults.md", &o.killEvery),
 			cmdline.NoSandboxFlag(&o.noSandbox),
 			cmdline.GrantFlag(&o.grants),
 			cmdline.PassEnvFlag(&o.passEnv),
@@ -72,6 +74,11 @@ func (a *actions) devCommand() *cli.Command {
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if o.nodes < 0 || o.slots < 0 {
 				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
+			}
+			if c.IsSet("kill-every") {
+				if err := checkKills(o.killEvery, o.nodes); err != nil {
+					return err
+				}
 			}
 			if o.noWork && slices.ContainsFunc([]string{"slots", "cpus", "memory", "resource", "grant", "pass-env"}, c.IsSet) {
 				return cmdline.UsageErrorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
@@ -91,11 +98,13 @@ func (a *actions) devCommand() *cli.Command {
 // loop when the node fails at each start.
 const restartPause = time.Second
 
+// exit is the unexpected end of a node.
+type exit struct {
+	node int
+	err  error
+}
+
 func (a *actions) runDev(ctx context.Context, o *devOptions) error {
-	type exit struct {
-		node int
-		err  error
-	}
 	exits := make(chan exit, 64)
 	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, NoSandbox: o.noSandbox, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
 		select {
@@ -121,40 +130,66 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	if err != nil {
 		return err
 	}
+	err = a.serveDev(ctx, c, o, exits)
+	if ctx.Err() != nil {
+		return c.Stop() // Ctrl-C is the normal end of "farm dev", so it returns no error
+	}
+	return errors.Join(err, c.Stop())
+}
+
+// serveDev announces a started farm, and looks after its nodes until ctx ends.
+func (a *actions) serveDev(ctx context.Context, c *localfarm.Cluster, o *devOptions, exits <-chan exit) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	httpAddrs := strings.Join(c.HTTPAddrs(), ",")
+	if o.killEvery > 0 {
+		if err := checkKills(o.killEvery, len(c.Nodes())); err != nil {
+			return err
+		}
+		if httpAddrs, err = serveSteadyAPI(ctx, c); err != nil {
+			return err
+		}
+	}
 	connect.TellOfSystem(a.io, c)
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
-	a.io.Message("the HTTP API is at %s, below /v1", strings.Join(c.HTTPAddrs(), ",")) // no URL, because scripts expect the first one to be the dashboard's
+	a.io.Message("the HTTP API is at %s, below /v1", httpAddrs) // no URL, because scripts expect the first one to be the dashboard's
 	defer a.startDevDashboard(ctx, c)()
 	if err := a.continueHeld(ctx, c); err != nil && ctx.Err() == nil {
 		a.io.Message("the jobs of earlier commands may still wait: %v", err)
 	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return a.restartNodes(ctx, c, exits) })
+	if o.killEvery > 0 {
+		a.io.Message("killing a node every %v; the HTTP ports of the nodes (%s) die with them", o.killEvery, strings.Join(c.HTTPAddrs(), ","))
+		group.Go(func() error { return a.killNodes(ctx, c, o.killEvery) })
+	}
+	return group.Wait()
+}
+
+// restartNodes restarts each node that ends unexpectedly, until ctx ends or a restart fails.
+func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits <-chan exit) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return c.Stop() // Ctrl-C is the normal end of "farm dev", so it returns no error
+			return context.Cause(ctx)
 		case e := <-exits:
 			a.io.Message("%v", e.err)
-			if cmdline.Sleep(ctx, restartPause) != nil {
-				continue
+			if err := cmdline.Sleep(ctx, restartPause); err != nil {
+				return err
 			}
 			a.io.Message("restarting the node")
-			if err := c.Restart(ctx, e.node); err != nil && ctx.Err() == nil {
-				return errors.Join(err, c.Stop())
+			if err := c.Restart(ctx, e.node); err != nil {
+				return err
 			}
 		}
 	}
-}
-
-// dial connects to a local farm with all rights.
-func dial(ctx context.Context, c *localfarm.Cluster) (*tasks.Client, error) {
-	return tasks.Options{Token: c.Token(), NoToken: c.Token() == ""}.Dial(ctx, c.Addrs()...)
 }
 
 // continueHeld lets the jobs run that the farm of an earlier command has held.
 func (a *actions) continueHeld(ctx context.Context, c *localfarm.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, localfarm.StartTimeout)
 	defer cancel()
-	client, err := dial(ctx, c)
+	client, err := c.Dial(ctx)
 	if err != nil {
 		return err
 	}
@@ -169,7 +204,7 @@ func (a *actions) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		client, err := dial(ctx, c)
+		client, err := c.Dial(ctx)
 		if err == nil {
 			defer client.Close()
 			err = serveDashboard(ctx, client, 0, func(link string) { a.io.Message("dashboard (the link works once): %s", link) })

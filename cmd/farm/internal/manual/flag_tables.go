@@ -56,7 +56,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{taskFilters, "Selection by state", "all state cause error waiting worker since until"},
 	{taskFilters, "Selection by origin", "job queue key ns handler method source label parent by"},
 
-	{"dev", "Nodes", "n dir open log-store"},
+	{"dev", "Nodes", "n dir open log-store kill-every"},
 	{"node", "Cluster", "id listen raft advertise advertise-raft join bootstrap-expect secret token patience hold-level"},
 	{"node", "Storage", "data log-store snapshot-entries snapshot-every"},
 	{"worker", "Joining", "join token-file token ssh slurm allocations name"},
@@ -146,6 +146,7 @@ var mainFlags = []flagText{
 
 	{"dev", "n", "start N nodes"},
 	{"dev", "dir", "store data and logs in FOLDER"},
+	{"dev", "kill-every", "kill a node every DURATION, to try your work under faults"},
 	{"dev", "slots", "run up to N tasks at a time on each node"},
 	{"node", "data", "store the data of the node in FOLDER"},
 	{"node", "listen", "serve clients and other nodes at ADDRESS"},

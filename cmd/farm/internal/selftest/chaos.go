@@ -28,6 +28,12 @@ type chaosOptions struct {
 // maxSeed limits seeds, so that people can type them.
 const maxSeed = 1_000_000
 
+// These sentences explain the columns whose numbers look like failures, but are expected.
+const (
+	refusedLegend  = "REFUSED counts late reports of replaced attempts, which farm must ignore"
+	replayedLegend = "REPLAYED counts tasks that lost their worker and succeeded on another one"
+)
+
 func (a *actions) chaosCommand() *cli.Command {
 	var o chaosOptions
 	return &cli.Command{
@@ -36,7 +42,8 @@ func (a *actions) chaosCommand() *cli.Command {
 		UsageText: "farm chaos [--scenario NAME,...|all] [--minutes N] [--seed S] [--nodes N] [--log-store KIND] [--engine ENGINE] [--json]",
 		Description: "Start a new farm in a temporary folder for each scenario. Kill, pause, disconnect and damage its nodes while " +
 			"clients use it, and check the promises of farm. If a promise was broken, the exit code is 1, and the folder " +
-			"with data, logs and history remains. Each scenario causes each of its faults at least once.",
+			"with data, logs and history remains. Each scenario causes each of its faults at least once.\n\n" +
+			refusedLegend + ". " + replayedLegend + ".",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "scenario", Usage: "run the scenarios `NAMES`, separated by commas, or all", Value: "all", Destination: &o.scenario},
 			&cli.Float64Flag{Name: "minutes", Usage: "inject faults for `N` minutes in all scenarios together (default: each fault once)", Destination: &o.minutes},
@@ -147,6 +154,8 @@ func (a *actions) runChaos(ctx context.Context, o *chaosOptions, scenarios []cha
 
 func (a *actions) showChaos(reports []*chaos.Report) {
 	chaos.WriteTable(a.io.Out, reports)
+	a.io.Message(refusedLegend)
+	a.io.Message(replayedLegend)
 	for _, r := range reports {
 		for _, v := range r.Violations {
 			fmt.Fprintf(a.io.Out, "BROKEN in %s, seed %d: %s: %s\n", r.Scenario, r.Seed, v.Promise, v.What)

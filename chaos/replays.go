@@ -1,0 +1,110 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+// witnessSource is the cell of a witness: a task that is certain to run on a node when that node dies.
+//
+// The tasks of the traffic take a millisecond, so a kill can miss all of them, and the run would show
+// nothing about replays. The first attempt of a witness reports that it has begun, and outlasts each
+// wait of the harness. Later attempts end at once.
+const witnessSource = `import ("farm"; "time")
+if farm.Attempt() == 1 {
+	farm.Progress(0, 1)
+	time.Sleep(time.Hour)
+}`
+
+// maxWitnesses limits the tasks with which placeWitness tries to reach one node.
+const maxWitnesses = 200
+
+// placeWitness returns a witness that has begun on the victim. A label would also tie the replay to
+// that node. So witnesses fill the slots of other nodes until one reaches the victim, and the others
+// are then cancelled.
+func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted, error) {
+	var misplaced []*tasks.Submitted
+	for range maxWitnesses {
+		witness, err := x.load.clients[0].Submit(ctx, x.load.withEngine(tasks.Task{Source: witnessSource}))
+		if err != nil {
+			return nil, err
+		}
+		placed, err := x.beginsOn(ctx, witness, victim)
+		if err != nil {
+			return nil, err
+		}
+		if placed {
+			return witness, x.cancelWitnesses(ctx, misplaced)
+		}
+		misplaced = append(misplaced, witness)
+	}
+	return nil, fmt.Errorf("none of %d tasks has begun on %s", maxWitnesses, victim.id)
+}
+
+// beginsOn waits for the first attempt of a witness, and reports whether it has begun on the victim.
+func (x *run) beginsOn(ctx context.Context, witness *tasks.Submitted, victim *node) (placed bool, err error) {
+	err = x.waitUntil(ctx, "a long task runs", func() bool {
+		i, err := witness.Get(ctx)
+		if err != nil || i.State == tasks.Queued {
+			return false
+		}
+		onVictim := i.State == tasks.Running && i.Attempt == 1 && i.Worker == victim.id
+		placed = onVictim && i.Progress != nil
+		return placed || !onVictim
+	})
+	return placed, err
+}
+
+func (x *run) cancelWitnesses(ctx context.Context, witnesses []*tasks.Submitted) error {
+	for _, witness := range witnesses {
+		if _, err := x.load.clients[0].Cancel(ctx, witness.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitReplay waits for the end of a witness while its node is down, and counts its replay.
+func (x *run) awaitReplay(ctx context.Context, witness *tasks.Submitted, victim *node) error {
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	i, err := witness.Wait(limited)
+	if err != nil && ctx.Err() == nil {
+		x.violate(promiseLive, "task %s ran on the killed node %s, and no other node has completed it: %v", witness.ID, victim.id, err)
+	}
+	if err == nil && i.Worker != victim.id {
+		x.report.Replayed++
+	}
+	return err
+}
+
+// checkReplays adds the replayed tasks of the traffic to the report.
+func (x *run) checkReplays(ends map[string]*tasks.Info) {
+	for _, i := range ends {
+		if wasReplayed(i) {
+			x.report.Replayed++
+		}
+	}
+	if !x.scenario.needsReplays {
+		return
+	}
+	if x.report.Replayed == 0 {
+		x.violate(promiseLive, "no task was replayed on a surviving node")
+	}
+	x.checked("%d tasks were replayed on surviving nodes", x.report.Replayed)
+}
+
+// wasReplayed reports whether the record of a task shows that it has lost a worker, and has succeeded
+// on another one. The number of the attempt would not do: it also rises after a retry, and when a
+// worker returns a task that it has not begun.
+func wasReplayed(i *tasks.Info) bool {
+	return i.State == tasks.Succeeded && slices.ContainsFunc(i.Causes, func(stored string) bool {
+		_, cause := wording.SplitCause(stored)
+		worker, lost := wording.LostWorker(cause)
+		return lost && worker != i.Worker
+	})
+}
