@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,12 +21,18 @@ import (
 // "farm status" and "farm node list" answer within 3 seconds, even if the farm has no
 // majority. In this case each node reports its own view. The time of a slow name server is added.
 const (
-	confirmTime = 1200 * time.Millisecond // time for a status that a majority confirms; longer than an election
+	confirmTime = 1200 * time.Millisecond // time for a status that a majority confirms; longer than most elections
 	viewsTime   = 1500 * time.Millisecond // time for the views of all nodes together
 )
 
 // statusReader is Connection.Status, or a function that also reads further facts.
 type statusReader func(*connect.Connection, context.Context) (*tasks.Status, error)
+
+// answer is the result of a statusReader.
+type answer struct {
+	status *tasks.Status
+	err    error
+}
 
 // showHealth connects, and calls confirmed with the status of the cluster. If no majority
 // confirms a status in time, it calls unconfirmed with the views of the single nodes, and
@@ -33,10 +40,6 @@ type statusReader func(*connect.Connection, context.Context) (*tasks.Status, err
 func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*tasks.Status) error, unconfirmed func([]tasks.NodeView) error) error {
 	ctx, cancel := context.WithCancel(c.Context)
 	defer cancel()
-	type answer struct {
-		status *tasks.Status
-		err    error
-	}
 	got := make(chan answer, 1)
 	ask := func(conn *connect.Connection, err error) {
 		if err != nil {
@@ -91,12 +94,8 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 		if hasLeader(views) { // there is a majority, but it is slow
 			return finish(<-got)
 		}
-		select {
-		case r := <-got:
-			if r.err == nil {
-				return finish(r)
-			}
-		default:
+		if r, ok := awaitElection(limited, views, got); ok && r.err == nil {
+			return finish(r)
 		}
 	}
 	if err := noAnswerError(views); err != nil {
@@ -106,6 +105,32 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 		return err
 	}
 	return fmt.Errorf("%w: no majority of the nodes answers, so the status has the view of each node", tasks.ErrUnavailable)
+}
+
+// awaitElection returns the answer if it has arrived. Nodes that reach a majority but have no leader
+// are electing one, and a script should not fail for that. So it then waits until ctx ends.
+func awaitElection(ctx context.Context, views []tasks.NodeView, got <-chan answer) (answer, bool) {
+	if len(got) > 0 {
+		return <-got, true
+	}
+	if !slices.ContainsFunc(views, reachesMajority) {
+		return answer{}, false
+	}
+	select {
+	case r := <-got:
+		return r, true
+	case <-ctx.Done():
+		return answer{}, false
+	}
+}
+
+// reachesMajority reports whether a node and the nodes that answer it are a majority.
+func reachesMajority(v tasks.NodeView) bool {
+	if v.Status == nil {
+		return false
+	}
+	reached, silent := splitByReach(v)
+	return 1+len(reached) > len(silent)
 }
 
 // hasLeader reports whether a majority of the members follows the same leader.
