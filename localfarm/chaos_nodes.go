@@ -155,10 +155,11 @@ func (r *chaosRun) reviveNode(ctx context.Context, i int) error {
 		return err
 	}
 	p := c.process(i)
-	if err := c.awaitServing(ctx, i); err != nil {
-		if p.hasExited() && c.opt.OnExit != nil {
-			return nil // OnExit hears of this end, as of any other that Chaos has not caused
-		}
+	err := c.awaitServing(ctx, i)
+	if p.hasExited() && c.opt.OnExit != nil {
+		return nil // OnExit hears of this end, as of any other that Chaos has not caused
+	}
+	if err != nil {
 		return err
 	}
 	r.Logf("%s runs again", c.nodes[i].ID)

@@ -3,6 +3,7 @@ package localfarm
 import (
 	"context"
 	"errors"
+	"os"
 	"runtime"
 	"strings"
 	"testing"
@@ -54,6 +55,15 @@ func TestNoVictimWhileANodeIsDown(t *testing.T) {
 	}
 	if c.claimVictim(1) == nil {
 		t.Fatal("two victims")
+	}
+}
+
+func TestNodeStartsNoCopiesOfItself(t *testing.T) {
+	defer func(args []string) { os.Args = args }(os.Args)
+	os.Args = []string{"shop.test", "node", "--data", "n1"}
+	_, err := Start(t.Context(), ClusterOptions{Dir: t.TempDir(), Env: []string{nodeEnv + "=dies"}})
+	if err == nil || !strings.Contains(err.Error(), "set ClusterOptions.Binary") {
+		t.Fatal(err)
 	}
 }
 
