@@ -38,7 +38,8 @@ func (r *chaosRun) killNode(ctx context.Context, wantsLeader bool) (int, error) 
 		}
 		if obstacle == nil {
 			victim := chooseVictim(c.nodes, s.Leader, wantsLeader)
-			if obstacle = c.claimVictim(victim); obstacle == nil {
+			obstacle = c.claimVictim(victim)
+			if obstacle == nil {
 				return victim, r.killAndLog(victim, s.Leader)
 			}
 		}
