@@ -61,5 +61,8 @@ func TestTaskListWithoutSourcesOnATerminal(t *testing.T) {
 func TestQueueListShowsLimitsOfKeysOnATerminal(t *testing.T) {
 	f := newFakeFarm(t)
 	onTerminal(t, f, "queue", "set", "--key-rate", "100/m", "--key-concurrency", "2", "mail").has(t, 0)
-	onTerminal(t, f, "queue", "list").shows(t, "PER KEY", "100/m, 2 at a time")
+	onTerminal(t, f, "queue", "list").shows(t, "DELAYED", "LIMITED", "KEYS", "mail limits each key to 100/m, 2 at a time")
+	if r := farmCommand(t.Context(), t, f, "", "queue", "list"); strings.Contains(r.out+r.err, "100/m") {
+		t.Errorf("a pipe gets the limits of keys: %+v", r)
+	}
 }

@@ -4,7 +4,6 @@ package queue
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -39,7 +38,7 @@ func (a *actions) queueLsCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list queues", UsageText: "farm queue list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "List paused queues, and queues with limits or with unfinished or parked tasks. \"Delayed\" tasks wait for a time " +
 			"or for other tasks. \"Parked\" tasks have failed, and wait for \"farm task retry\" or \"farm task remove\". \"Limited\" " +
-			"tasks wait only because of a limit or a pause. If a queue limits the rate or the concurrency of its keys, a terminal gets the column PER KEY.",
+			"tasks wait only because of a limit or a pause. If a queue limits the rate or the concurrency of its keys, a terminal gets these limits below the table.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			list, err := conn.Queues(ctx)
 			if err != nil {
@@ -51,12 +50,7 @@ func (a *actions) queueLsCommand() *cli.Command {
 }
 
 func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
-	head := []string{"QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS"}
-	showsKeyLimits := a.io.OutTerm && slices.ContainsFunc(list, func(q *tasks.Queue) bool { return keyLimitsText(q) != "" })
-	if showsKeyLimits {
-		head = append(head, "PER KEY")
-	}
-	t := a.io.Table(head...).KeepReadable("PER KEY", "KEYS", "LIMITED", "DELAYED")
+	t := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS")
 	for _, q := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Queue(q)); err != nil {
@@ -64,16 +58,26 @@ func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
 			}
 			continue
 		}
-		row := []any{q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys}
-		if showsKeyLimits {
-			row = append(row, keyLimitsText(q))
-		}
-		t.Row(row...)
+		t.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys)
 	}
 	if !asJSON {
 		t.Print()
+		a.showKeyLimits(list)
 	}
 	return nil
+}
+
+// showKeyLimits prints the limits of keys on a terminal. The table already fills 80 columns, so a
+// further column would displace the numbers of tasks.
+func (a *actions) showKeyLimits(list []*tasks.Queue) {
+	if !a.io.OutTerm {
+		return
+	}
+	for _, q := range list {
+		if limits := keyLimitsText(q); limits != "" {
+			fmt.Fprintf(a.io.Out, "%s limits each key to %s\n", q.Name, limits)
+		}
+	}
 }
 
 // keyLimitsText returns the limits of each key, such as "100/m, 2 at a time", or "" without any.
