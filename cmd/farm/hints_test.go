@@ -20,6 +20,7 @@ func TestSubmitExplainsBareDeclarations(t *testing.T) {
 		"func F() {}\nF()":                          false,
 		"package main\nfunc F() {}\nfunc main() {}": false,
 		"func F() {} // print hello":                false,
+		"func F() int { return 1 }\nvar n = F()":    false,
 		"var n int":                                 false,
 	} {
 		r := farmCommand(t.Context(), t, f, source, "submit", "-")

@@ -6,8 +6,8 @@ import (
 	"go/token"
 )
 
-// OnlyDeclaresFunctions reports whether the source has functions, but no statement, main or init
-// that could call them.
+// OnlyDeclaresFunctions reports whether the source has functions, but no statement, main, init
+// or initial value of a variable that could call them.
 func (s Source) OnlyDeclaresFunctions() bool {
 	file, err := parser.ParseFile(token.NewFileSet(), "", s.Text, parser.SkipObjectResolution)
 	if err != nil { // a cell needs no package clause
@@ -19,6 +19,9 @@ func (s Source) OnlyDeclaresFunctions() bool {
 	found := false
 	for _, decl := range file.Decls {
 		f, ok := decl.(*ast.FuncDecl)
+		if !ok && hasCall(decl) {
+			return false
+		}
 		if !ok || f.Recv != nil {
 			continue
 		}
@@ -28,4 +31,13 @@ func (s Source) OnlyDeclaresFunctions() bool {
 		found = true
 	}
 	return found
+}
+
+func hasCall(decl ast.Decl) bool {
+	for node := range ast.Preorder(decl) {
+		if _, ok := node.(*ast.CallExpr); ok {
+			return true
+		}
+	}
+	return false
 }
