@@ -35,7 +35,7 @@ var needed = map[string][]string{
 		"scheduler.State.RoundOf", "scheduler.State.LoopWaitsFor",
 	},
 	"the command of the simulator searches histories of steps":   {"chaos/sim.Search.Steps"},
-	"the leader divides a bulk change by the bytes of its tasks": {"replica/apiconv.ChangesAtOnce"},
+	"the leader ends an entry by the bytes that it stores again": {"replica/consensus.Raft.ProposeWeighted"},
 	"the benchmark of the engines calls its programs as compiled Go too": {
 		"engine/bench/programs.Heat", "engine/bench/programs.Particles", "engine/bench/programs.Random",
 	},

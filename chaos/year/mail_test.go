@@ -79,8 +79,8 @@ func TestDeadMailWorker(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second) // their first waits time out
 	})
-	// The mail worker keeps thousands of reports ahead of all others in the log. So the pauses of this
-	// phase grow with the load of the machine, also after the last wait for memory has ended.
+	// The nodes now store mails as fast as they can. The other work passes the mail worker's reports,
+	// but shares the slots with the resumed deposits.
 	phase("freeing", func() {
 		began := time.Now()
 		mux := tasks.NewMux()

@@ -33,27 +33,6 @@ func TaskCommands(q *api.ChangeTasks) ([]scheduler.Command, error) {
 	return out, nil
 }
 
-// changedBytes limits the bytes of the tasks that one request changes in a log entry.
-const changedBytes = 4 << 20
-
-// ChangesAtOnce returns how many of the first tasks can change in one log entry, and at least one.
-// A retry of a few bytes stores the task's output again, and a thousand of them could exhaust a node.
-func ChangesAtOnce(s *scheduler.State, ids []string) int {
-	bytes := 0
-	for i, id := range ids {
-		if bytes >= changedBytes {
-			return i
-		}
-		if t := s.Task(id); t != nil {
-			bytes += len(t.Body) + len(t.Outcome)
-			for _, earlier := range t.Earlier {
-				bytes += len(earlier.Outcome)
-			}
-		}
-	}
-	return len(ids)
-}
-
 // Refusals returns the errors of the commands that were refused. results has one result for
 // each task of the request.
 func Refusals(q *api.ChangeTasks, results []scheduler.Result) *api.Refusals {

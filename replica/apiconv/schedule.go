@@ -101,6 +101,9 @@ func (p schedulePlan) lastFrom(t, now int64) (last int64) {
 	return last
 }
 
+// maxFiredBytes limits the bodies of the tasks with which a schedule catches up in one command.
+const maxFiredBytes = 4 * scheduler.MaxBodyBytes
+
 // FireSchedule returns the command that fires a schedule for its due times. It returns an error if this
 // build cannot read the schedule.
 func FireSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, error) {
@@ -110,6 +113,11 @@ func FireSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, er
 	}
 	c := &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next}
 	c.Times, c.Next = p.due(x.CatchUp, x.Next, now)
+	// Each task stores the body, and the log cannot divide a command. The other times stay due.
+	fitting := maxFiredBytes / max(len(x.Task.Body), 1)
+	if x.CatchUp == scheduler.CatchUpAll && len(c.Times) > fitting {
+		c.Times, c.Next = c.Times[:fitting], c.Times[fitting]
+	}
 	return c, nil
 }
 

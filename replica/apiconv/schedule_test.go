@@ -52,3 +52,15 @@ func TestLateSchedule(t *testing.T) {
 		t.Errorf("of very many: %d, then %d", len(got), next)
 	}
 }
+
+func TestLargeScheduleCatchesUpInPortions(t *testing.T) {
+	const hour = int64(time.Hour)
+	x := &scheduler.Schedule{Spec: "0 * * * *", CatchUp: scheduler.CatchUpAll, Next: hour, Task: &scheduler.Submit{Body: make([]byte, 1_000_000)}}
+	for _, want := range [][]int64{{hour, 2 * hour, 3 * hour, 4 * hour}, {5 * hour, 6 * hour}} {
+		c, err := FireSchedule(x, 6*hour)
+		if err != nil || !slices.Equal(c.Times, want) {
+			t.Fatalf("got %+v, %v, want the times %v", c, err, want)
+		}
+		x.Next = c.Next
+	}
+}

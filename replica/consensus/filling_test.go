@@ -36,7 +36,7 @@ func runCallers(t *testing.T, p *proposer, callers, rounds int) time.Duration {
 			answered := make(chan error, 1)
 			for range rounds {
 				<-time.After(time.Duration(caller) * thinkTime)
-				if err := p.add(toyCommand(1, 1), func(_ Result, err error) { answered <- err }); err != nil {
+				if err := p.add(toyCommand(1, 1), 0, func(_ Result, err error) { answered <- err }); err != nil {
 					answered <- err
 				}
 				if err := <-answered; err != nil {

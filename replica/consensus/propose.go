@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/base/sys/cpuload"
+	"farm/replica/internal/logtypes"
 )
 
 // proposer collects commands into log entries. Commands that arrive while earlier entries are in
@@ -52,10 +53,11 @@ type proposer struct {
 
 // buffer contains encoded commands, one after the other, and their callbacks.
 type buffer struct {
-	body  []byte
-	ends  []int // end of each command in body
-	done  []func(Result, error)
-	taken int // number of commands that have been taken
+	body    []byte
+	ends    []int // end of each command in body
+	weights []int
+	done    []func(Result, error)
+	taken   int // number of commands that have been taken
 }
 
 // flight is an entry that raft has received but not answered.
@@ -84,7 +86,7 @@ func newProposer(c Config, apply func([]byte) raft.ApplyFuture, fatal func(error
 }
 
 // add adds a command to the buffer. If it returns nil, done will be called exactly once.
-func (p *proposer) add(cmd []byte, done func(Result, error)) error {
+func (p *proposer) add(cmd []byte, weight int, done func(Result, error)) error {
 	if len(cmd) > p.maxEntryBytes {
 		return fmt.Errorf("%w: it has %d bytes, but the limit is %d", ErrTooLarge, len(cmd), p.maxEntryBytes)
 	}
@@ -98,7 +100,7 @@ func (p *proposer) add(cmd []byte, done func(Result, error)) error {
 	case p.waitingBytes+len(cmd) > p.maxWaitingBytes:
 		return fmt.Errorf("%w: %d bytes", ErrOverloaded, p.waitingBytes)
 	}
-	p.filling.add(cmd, done)
+	p.filling.add(cmd, weight, done)
 	p.waiting++
 	p.waitingBytes += len(cmd)
 	if p.filling.len() == 1 || p.full() {
@@ -265,14 +267,16 @@ const keptBuffer = 16 << 20
 
 func (b *buffer) len() int { return len(b.done) - b.taken }
 
-func (b *buffer) add(cmd []byte, done func(Result, error)) {
+func (b *buffer) add(cmd []byte, weight int, done func(Result, error)) {
 	b.body = append(b.body, cmd...)
 	b.ends = append(b.ends, len(b.body))
+	b.weights = append(b.weights, weight)
 	b.done = append(b.done, done)
 }
 
-// take returns the next commands that together have at most limit bytes, but at least one command
-// unless the buffer is empty, and at most maxEntryCommands. body is valid until the next reset. The caller may keep done.
+// take returns the commands of the next entry, which has limits for their bytes, number and weight.
+// It takes at least one command unless the buffer is empty. body is valid until the next reset. The
+// caller may keep done.
 func (b *buffer) take(limit int) (body []byte, done []func(Result, error)) {
 	start := 0
 	if b.taken > 0 {
@@ -280,9 +284,13 @@ func (b *buffer) take(limit int) (body []byte, done []func(Result, error)) {
 	}
 	firstCommand, end := b.taken, start
 	available := min(len(b.ends), firstCommand+maxEntryCommands)
-	for b.taken < available && (b.taken == firstCommand || b.ends[b.taken]-start <= limit) {
+	for weight := 0; b.taken < available; b.taken++ {
+		weight += b.weights[b.taken]
+		fits := b.ends[b.taken]-start <= limit && weight <= logtypes.MaxEntryWeight
+		if !fits && b.taken > firstCommand {
+			break
+		}
 		end = b.ends[b.taken]
-		b.taken++
 	}
 	return b.body[start:end], slices.Clone(b.done[firstCommand:b.taken])
 }
@@ -293,7 +301,7 @@ func (b *buffer) reset() {
 		return
 	}
 	clear(b.done) // so that the callbacks can be garbage-collected
-	b.body, b.ends, b.done, b.taken = b.body[:0], b.ends[:0], b.done[:0], 0
+	*b = buffer{body: b.body[:0], ends: b.ends[:0], weights: b.weights[:0], done: b.done[:0]}
 }
 
 // commandAnswer is the answer to one command.
@@ -331,6 +339,12 @@ func (r *Raft) Propose(ctx context.Context, cmd []byte) (Result, error) {
 // One goroutine calls the callbacks of all commands. So done must not block and must not call
 // Shutdown.
 func (r *Raft) ProposeAsync(cmd []byte, done func(Result, error)) error {
+	return r.ProposeWeighted(cmd, 0, done)
+}
+
+// ProposeWeighted is ProposeAsync for a command that makes the state machine store more than the
+// command's own bytes. The weight estimates these further bytes, and heavy commands share no entry.
+func (r *Raft) ProposeWeighted(cmd []byte, weight int, done func(Result, error)) error {
 	if r.raft.State() != raft.Leader { // a shortcut: raft itself checks this again
 		select {
 		case <-r.stopping:
@@ -339,5 +353,5 @@ func (r *Raft) ProposeAsync(cmd []byte, done func(Result, error)) error {
 			return ErrNotLeader
 		}
 	}
-	return r.proposals.add(cmd, done)
+	return r.proposals.add(cmd, weight, done)
 }

@@ -84,7 +84,7 @@ func (p *proposerTest) finish() {
 }
 
 func (p *proposerTest) send(t *testing.T, id uint64) error {
-	return p.add(toyCommand(id, 1), func(r Result, err error) {
+	return p.add(toyCommand(id, 1), 0, func(r Result, err error) {
 		if _, twice := p.calls.LoadOrStore(id, commandAnswer{r, err}); twice {
 			t.Errorf("request %d is called back twice", id)
 		}
@@ -155,7 +155,7 @@ func TestProposerLimits(t *testing.T) {
 	})
 	defer p.finish()
 	nobody := func(Result, error) {}
-	if err := p.add(make([]byte, 101), nobody); !errors.Is(err, ErrTooLarge) {
+	if err := p.add(make([]byte, 101), 0, nobody); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("too large: %v", err)
 	}
 	if err := p.send(t, 0); err != nil {
@@ -177,10 +177,10 @@ func TestProposerLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := <-p.raft.arrived
-	if err := p.add(make([]byte, 60), nobody); err != nil {
+	if err := p.add(make([]byte, 60), 0, nobody); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.add(make([]byte, 41), nobody); !errors.Is(err, ErrOverloaded) {
+	if err := p.add(make([]byte, 41), 0, nobody); !errors.Is(err, ErrOverloaded) {
 		t.Errorf("too many waiting bytes: %v", err)
 	}
 	p.close()
@@ -301,7 +301,7 @@ func TestEntryHasBoundedNumberOfCommands(t *testing.T) {
 	var b buffer
 	refused := 0
 	for range 3 * maxEntryCommands {
-		b.add([]byte{1}, func(Result, error) { refused++ })
+		b.add([]byte{1}, 0, func(Result, error) { refused++ })
 	}
 	if _, done := b.take(1 << 20); len(done) != maxEntryCommands {
 		t.Errorf("the entry has %d commands, want %d", len(done), maxEntryCommands)
@@ -309,5 +309,17 @@ func TestEntryHasBoundedNumberOfCommands(t *testing.T) {
 	new(proposer).refuse(&b)
 	if refused != 2*maxEntryCommands {
 		t.Errorf("%d commands were refused at the end, want %d", refused, 2*maxEntryCommands)
+	}
+}
+
+func TestEntryHasBoundedWeight(t *testing.T) {
+	var b buffer
+	for i, mebibytes := range []int{0, 2, 2, 0, 1, 9, 0, 3} {
+		b.add([]byte{'a' + byte(i)}, mebibytes<<20, nil)
+	}
+	for _, want := range []string{"abcd", "e", "f", "gh", ""} {
+		if body, _ := b.take(1 << 20); string(body) != want {
+			t.Errorf("the entry has the commands %q, want %q", body, want)
+		}
 	}
 }

@@ -34,8 +34,8 @@ type proposal struct {
 	done    func(logtypes.Result, error)
 }
 
-// ProposeAsync implements store.Log.
-func (l *memoryLog) ProposeAsync(cmd []byte, done func(logtypes.Result, error)) error {
+// ProposeWeighted implements store.Log. Each command has an entry of its own.
+func (l *memoryLog) ProposeWeighted(cmd []byte, _ int, done func(logtypes.Result, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {

@@ -58,7 +58,7 @@ func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
 		}
 		failpoint.Here("checkpoint.before-propose")
 		number := q.Number
-		err := x.d.store.ProposeInTurn(x.d.life.Ctx, scheduler.WithToken(x.token, c), func(r scheduler.Result, err error) {
+		err := x.sender.Propose(x.d.life.Ctx, scheduler.WithToken(x.token, c), func(r scheduler.Result, err error) {
 			x.endIfFailed(err)
 			if err == nil {
 				failpoint.Here("checkpoint.before-answer")

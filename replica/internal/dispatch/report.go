@@ -111,7 +111,7 @@ func (x *session) proposeBundle(c *api.Complete) error {
 	if !wanted {
 		return nil
 	}
-	return x.d.store.ProposeInTurn(x.d.life.Ctx, upload, func(_ scheduler.Result, err error) { x.endIfFailed(err) })
+	return x.sender.Propose(x.d.life.Ctx, upload, func(_ scheduler.Result, err error) { x.endIfFailed(err) })
 }
 
 // mayUpload reports whether the worker has a task, and its token is still valid.

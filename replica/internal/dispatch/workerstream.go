@@ -145,6 +145,7 @@ type session struct {
 	token  string // token of a worker that is no node, or empty
 	cancel context.CancelCauseFunc
 	reader *reads.Worker
+	sender *store.Sender
 
 	lastWholeMessage time.Time   // when the newest message arrived; the dispatcher's mu protects it
 	handling         atomic.Bool // the leader handles a message, and reads no further one
@@ -217,11 +218,11 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 			}
 			failpoint.Here("complete.before-propose")
 		}
-		// While the log is overloaded, the node reads no further messages of this worker. Other
-		// errors end the stream, and the worker repeats its report on the next one.
-		err := d.store.ProposeInTurn(d.life.Ctx, cmd, done)
+		// While the sender waits, the node reads no further messages of this worker. Errors
+		// end the stream, and the worker repeats its report on the next one.
+		err := x.sender.Propose(d.life.Ctx, cmd, done)
 		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
-			err = d.store.ProposeInTurn(d.life.Ctx, oversizedReport(c), done)
+			err = x.sender.Propose(d.life.Ctx, oversizedReport(c), done)
 		}
 		if err != nil {
 			return err
@@ -301,7 +302,8 @@ func (d *Dispatcher) endPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 
 // openSession creates the worker's session, and queues the instructions that the worker has missed.
 func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.CancelCauseFunc) (*session, error) {
-	x := &session{d: d, token: token, cancel: cancel, lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
+	x := &session{d: d, token: token, cancel: cancel, sender: d.store.NewSender(),
+		lastWholeMessage: time.Now(), hasInstructions: make(chan struct{}, 1)}
 	var err error
 	// The state cannot change before the session exists, so the session misses no effect.
 	d.store.FSM.View(func(s *scheduler.State) {

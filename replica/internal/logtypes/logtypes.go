@@ -11,6 +11,10 @@ import (
 // DefaultHeartbeat is the time without messages from a leader after which followers elect another one.
 const DefaultHeartbeat = 700 * time.Millisecond
 
+// MaxEntryWeight limits the bytes of the state that the commands of one entry store again, unless
+// the entry has only one command.
+const MaxEntryWeight = 4 << 20
+
 // Errors of proposals that have not entered the log.
 var (
 	// ErrOverloaded means that too many commands wait. A later try can succeed.

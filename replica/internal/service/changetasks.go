@@ -28,24 +28,11 @@ func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 		}
 		cmds[i] = c.Request(cmd)
 	}
-	var results []scheduler.Result
-	for len(results) < len(cmds) {
-		from, count := len(results), 0
-		n.store.FSM.View(func(s *scheduler.State) { count = apiconv.ChangesAtOnce(s, q.Ids[from:]) })
-		applied := make(chan error, 1)
-		n.store.ProposeAll(n.life.Ctx, cmds[from:from+count], func(more []scheduler.Result, err error) {
-			results = append(results, more...)
-			applied <- err
-		})
-		select {
-		case err = <-applied:
-		case <-n.life.Ctx.Done():
-			err = n.life.Ctx.Err()
-		}
+	n.store.ProposeAll(n.life.Ctx, cmds, func(results []scheduler.Result, err error) {
 		if err != nil {
 			n.router.Retry(c, err)
 			return
 		}
-	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(q, results)}})
+		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(q, results)}})
+	})
 }

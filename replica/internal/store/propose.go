@@ -25,8 +25,15 @@ const UploadWindow = 8 << 20
 func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
 	if r := n.checkCommand(cmd); r.Code != scheduler.OK {
 		done(r, nil)
-	} else if err := n.proposeValid(cmd, withSchedulerResult(done)); err != nil {
-		done(scheduler.Result{}, err)
+		return
+	}
+	n.singleCommands.Add(1)
+	answer := func(r logtypes.Result, err error) {
+		n.singleCommands.Add(-1)
+		done(schedulerResult(r), err)
+	}
+	if err := n.proposeValid(cmd, answer); err != nil {
+		answer(nil, err)
 	}
 }
 
@@ -48,12 +55,12 @@ var uploadBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func (n *Store) proposeValid(cmd scheduler.Command, done func(logtypes.Result, error)) error {
 	if _, ok := cmd.(*scheduler.Upload); !ok {
-		return n.Log.ProposeAsync(Encode(cmd), done)
+		return n.Log.ProposeWeighted(Encode(cmd), n.weigh(cmd), done)
 	}
 	b := uploadBuffers.Get().(*[]byte)
 	defer uploadBuffers.Put(b)
 	*b = cmd.AppendTo((*b)[:0])
-	return n.Log.ProposeAsync(*b, done)
+	return n.Log.ProposeWeighted(*b, 0, done)
 }
 
 // LevelAndTime is the validate.Farm of this node.
@@ -64,11 +71,6 @@ func (n *Store) LevelAndTime() (level uint64, now int64) {
 // Encode returns the encoding of a command for the log. The commands of small tasks fit into
 // the initial capacity.
 func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
-
-// withSchedulerResult adapts a callback for scheduler results to package consensus.
-func withSchedulerResult(done func(scheduler.Result, error)) func(logtypes.Result, error) {
-	return func(r logtypes.Result, err error) { done(schedulerResult(r), err) }
-}
 
 // schedulerResult returns the result of a command, or the zero value if the log has none.
 func schedulerResult(r logtypes.Result) scheduler.Result {
@@ -107,46 +109,6 @@ func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (schedul
 // overloadPause is the pause before a command is proposed again to an overloaded log.
 const overloadPause = 5 * time.Millisecond
 
-// turnWindow limits the bytes of the commands that ProposeInTurn has proposed and that have no result yet. Such a command
-// is in memory several times, so reports with large results could fill a small leader before they fill the queue of the log.
-const turnWindow = 16 << 20
-
-// ProposeInTurn works like propose, but waits while the log is overloaded. If it returns an
-// error, it does not call done.
-func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
-	if r := n.checkCommand(cmd); r.Code != scheduler.OK {
-		done(r, nil)
-		return nil
-	}
-	b := Encode(cmd)
-	for {
-		err := n.proposeInWindow(b, done)
-		if !errors.Is(err, logtypes.ErrOverloaded) {
-			return err
-		}
-		if !background.Sleep(ctx, overloadPause) {
-			return ctx.Err()
-		}
-	}
-}
-
-// proposeInWindow proposes an encoded command. It returns ErrOverloaded while turnWindow is full.
-func (n *Store) proposeInWindow(cmd []byte, done func(scheduler.Result, error)) error {
-	if n.bytesInTurn.Load() >= turnWindow {
-		return logtypes.ErrOverloaded
-	}
-	size := int64(len(cmd))
-	n.bytesInTurn.Add(size)
-	err := n.Log.ProposeAsync(cmd, func(r logtypes.Result, err error) {
-		n.bytesInTurn.Add(-size)
-		done(schedulerResult(r), err)
-	})
-	if err != nil {
-		n.bytesInTurn.Add(-size)
-	}
-	return err
-}
-
 // ProposeAll puts commands into the log in the given order. It calls done once, with all
 // results or with the first error.
 func (n *Store) ProposeAll(ctx context.Context, cmds []scheduler.Command, done func([]scheduler.Result, error)) {
@@ -167,8 +129,9 @@ func (n *Store) ProposeAll(ctx context.Context, cmds []scheduler.Command, done f
 		}
 		done(results, nil)
 	}
+	sender := n.NewSender()
 	for i, cmd := range cmds {
-		err := n.ProposeInTurn(ctx, cmd, func(r scheduler.Result, err error) {
+		err := sender.Propose(ctx, cmd, func(r scheduler.Result, err error) {
 			results[i] = r
 			finishOne(err)
 		})

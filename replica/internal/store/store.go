@@ -29,12 +29,13 @@ type Store struct {
 	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
 	reign atomic.Pointer[chan struct{}]
 
-	bytesInTurn atomic.Int64 // see turnWindow
+	sentBytes      atomic.Int64 // see maxSentBytes
+	singleCommands atomic.Int64 // unanswered commands without a Sender
 }
 
 // Log has the methods of consensus.Raft that a node needs to serve clients and workers.
 type Log interface {
-	ProposeAsync(cmd []byte, done func(logtypes.Result, error)) error
+	ProposeWeighted(cmd []byte, weight int, done func(logtypes.Result, error)) error
 	ReadBarrier(context.Context) error
 	Leader() (id, address string, term uint64)
 	IsLeader() (term uint64, ok bool)

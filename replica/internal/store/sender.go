@@ -1,0 +1,100 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"farm/replica/internal/background"
+	"farm/replica/internal/logtypes"
+	"farm/scheduler"
+)
+
+// The log serves commands in their order, so one sender can delay all others. A worker that empties
+// a backlog of mails has thousands of tasks in advance, and reports them faster than the nodes can
+// store them. Each other command would wait behind all these reports. A call needs two commands,
+// and one more for each task that has its slot first.
+//
+// So a sender has a window: it keeps only as many commands in the log as the log answers within
+// targetDelay. Its further commands wait outside, where other senders can pass them. For example,
+// a report that was the 2,000th in the log and took 400 ms sets the window to 1,000.
+const (
+	targetDelay = 200 * time.Millisecond
+	leastWindow = 256 // fewer commands would not be worth the cost of their entries
+
+	// maxSentBytes limits the unanswered commands of all senders. Such a command is in memory several
+	// times, so large reports could fill a small leader before they fill the queue of the log.
+	maxSentBytes = 16 << 20
+)
+
+// Sender proposes the commands of one worker or bulk request, in their order. Only one goroutine
+// may use it.
+type Sender struct {
+	store      *Store
+	window     atomic.Int64
+	unanswered atomic.Int64
+	weight     atomic.Int64  // of the unanswered commands
+	answered   chan struct{} // holds a token after an answer
+}
+
+// NewSender returns a sender with the least window.
+func (n *Store) NewSender() *Sender { return &Sender{store: n, answered: make(chan struct{}, 1)} }
+
+// Propose works like Store.Propose, but waits while the window is full or the log is overloaded.
+// If it returns an error, it does not call done.
+func (s *Sender) Propose(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
+	if r := s.store.checkCommand(cmd); r.Code != scheduler.OK {
+		done(r, nil)
+		return nil
+	}
+	for s.isFull() {
+		select {
+		case <-s.answered:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	encoded, weight := Encode(cmd), s.store.weigh(cmd)
+	for {
+		err := s.send(encoded, weight, done)
+		if !errors.Is(err, logtypes.ErrOverloaded) {
+			return err
+		}
+		if !background.Sleep(ctx, overloadPause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// isFull reports whether the sender must wait for an answer. It can always match the single commands,
+// which have no window. Otherwise a flood of submissions would leave the workers behind.
+func (s *Sender) isFull() bool {
+	window := max(s.window.Load(), leastWindow, s.store.singleCommands.Load())
+	return s.unanswered.Load() >= window || s.weight.Load() >= logtypes.MaxEntryWeight
+}
+
+func (s *Sender) send(cmd []byte, weight int, done func(scheduler.Result, error)) error {
+	if s.store.sentBytes.Load() >= maxSentBytes {
+		return logtypes.ErrOverloaded
+	}
+	size, sent := len(cmd), time.Now()
+	position := s.count(1, size, weight)
+	err := s.store.Log.ProposeWeighted(cmd, weight, func(r logtypes.Result, err error) {
+		s.window.Store(position * int64(targetDelay) / int64(max(time.Since(sent), 1)))
+		s.count(-1, -size, -weight)
+		background.Signal(s.answered)
+		done(schedulerResult(r), err)
+	})
+	if err != nil {
+		s.count(-1, -size, -weight)
+	}
+	return err
+}
+
+// count changes the totals of the unanswered commands, and returns their number.
+func (s *Sender) count(commands int64, bytes, weight int) int64 {
+	s.store.sentBytes.Add(int64(bytes))
+	s.weight.Add(int64(weight))
+	return s.unanswered.Add(commands)
+}
