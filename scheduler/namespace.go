@@ -37,7 +37,7 @@ type namespaceStore struct {
 	// changedBytes grows with each record that a change writes or deletes. It begins at 0 after
 	// Load, so rules use only differences. See portion_bytes.go.
 	changedBytes uint64
-	skipsUndo    bool // the current change keeps no replaced values, see undoableWrites
+	skipsUndo    bool // the current change keeps no replaced values, see historyBudget
 
 	// Only queries read these indexes.
 	existing sorted.Map[string, struct{}] // names of the namespaces that exist
@@ -246,7 +246,7 @@ func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now in
 	before := n.size()
 	n.Version++
 	n.Changed = d.changeTime(now)
-	u := &undo{made: now, task: task, complete: !d.skipsUndo}
+	u := &undo{made: now, task: task, complete: !d.skipsUndo, skipped: d.skipsUndo}
 	for _, k := range c.Delete {
 		if old, _, there := d.item(n.Name, k); there {
 			u.addPrevious(old)

@@ -57,6 +57,7 @@ type undo struct {
 	task             string
 	changed          int
 	complete         bool   // false: the items were too large, and previous is empty
+	skipped          bool   // it is incomplete because of its transaction, see historyBudget
 	previous         []Item // previous items; an item without Value and Parts did not exist
 	size             int    // bytes of previous in the record
 	previousInChunks uint64 // bytes of the previous values in chunks
@@ -95,6 +96,9 @@ func (u *undo) record() []byte {
 	b = wire.AppendString(b, u.task)
 	b = wire.AppendUint(b, uint64(u.changed))
 	b = wire.AppendBool(b, u.complete)
+	if u.skipped {
+		return wire.AppendBool(b, true)
+	}
 	for _, it := range u.previous {
 		b = wire.AppendString(b, it.Key)
 		switch {
@@ -116,6 +120,9 @@ func decodeUndo(b []byte) (*undo, error) {
 		return nil, &VersionError{What: "undo record", Got: v, Want: partsVersion}
 	}
 	u := &undo{made: r.Int(), task: r.String(), changed: int(r.Uint()), complete: r.Bool()}
+	if !u.complete && len(r.Rest()) > 0 {
+		u.skipped = r.Bool()
+	}
 	for len(r.Rest()) > 0 {
 		it := Item{Key: r.String()}
 		switch r.Byte() {
@@ -229,6 +236,9 @@ func (d *namespaceStore) planRestore(n *NamespaceRecord, t *TaskRecord, level ui
 	wanted := map[string]Item{}
 	for v := n.Version; v > to; v-- {
 		u := d.undoOf(n.Name, v)
+		if u != nil && u.skipped {
+			return Delta{}, refuse(Limit, "version %d cannot be undone: the nodes had too little memory to keep all values that transaction %s replaced", v, u.task)
+		}
 		if u == nil || !u.complete {
 			return Delta{}, refuse(Limit, "version %d changed more than the %d bytes that are kept, or the %d in large values, it cannot be undone", v, MaxUndoBytes, MaxPastBytes)
 		}

@@ -61,8 +61,14 @@ func (s *State) portion() uint64 {
 // mayDo reports whether the current entry can go on with a chore.
 func (s *State) mayDo(c chore) bool { return s.Level < portions || s.entry.spent[c] < s.portion() }
 
-// spend counts a task for the portion of a chore.
-func (s *State) spend(c chore, t *TaskRecord) { s.entry.spent[c] += uint64(t.footprint()) }
+// spend counts a task for the portion of a chore. A step that resumes a failed task stores its
+// outcome again.
+func (s *State) spend(c chore, t *TaskRecord) {
+	s.entry.spent[c] += uint64(t.footprint())
+	if c == stepping {
+		s.entry.spent[c] += uint64(len(t.Outcome))
+	}
+}
 
 // mustHold reports whether a pending change keeps a task from starting. That change will either end
 // the task, or wake older tasks that must run before it.

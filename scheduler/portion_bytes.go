@@ -1,5 +1,7 @@
 package scheduler
 
+import "math"
+
 // A command of a few bytes can change megabytes. A fork copies a namespace, a removal deletes one,
 // and a cell that empties a variable moves the old value into an undo record. One log entry can
 // hold 256 forks of 5 MB, which would kill every node, and again at each restart.
@@ -16,12 +18,8 @@ const (
 	// own size. An entry has at most so many commands.
 	lightPart = 2048
 
-	// historyPart divides the limit of the account to give the replaced bytes that a transaction
-	// keeps even in a full farm.
-	historyPart = 4
-
-	// nodeFactor multiplies the limit of the account to give about all the memory of a small node.
-	nodeFactor = 4
+	storedCopies = 3         // of each record in a node, until the record is on disk
+	baseMemory   = 256 << 20 // bytes that a busy node needs with an empty account
 )
 
 // chore returns the chore that pays for the bytes of a task without a worker. There are three, so
@@ -110,47 +108,47 @@ func (s *State) endPostponement(t *TaskRecord) {
 // exhaust a node. So it keeps the replaced values only as far as the memory allows. In its other
 // namespaces it cannot be undone, like a change beyond MaxUndoBytes.
 //
-// undoableWrites returns the number of the first writes that keep their replaced values.
-func (s *State) undoableWrites(t *TaskRecord, a *Access) int {
+// historyBudget returns the bytes of replaced values that a transaction can keep. The account counts
+// twice, because of its garbage.
+func (s *State) historyBudget() uint64 {
+	free := bytesBelow(s.nodeMemory(), baseMemory+2*s.memoryUsed())
+	return max(free/storedCopies, MaxWholeBytes)
+}
+
+// nodeMemory returns all the memory of the smallest node. It inverts the rule by which the leader
+// sets the limit: a fifth of that memory, or half of it beyond 448 MiB.
+func (s *State) nodeMemory() uint64 {
 	limit := s.memory.limit.Bytes
 	if s.Level < weighedChanges || limit == 0 {
-		return len(a.Writes)
+		return math.MaxUint64
 	}
-	free := max(bytesBelow(limit, s.memoryUsed()), limit/historyPart, MaxWholeBytes)
-	if s.steps.of(t) != nil { // the step saves a second copy
-		free /= 2
+	return 2*limit + min(3*limit, 448<<20)
+}
+
+// historyBytes returns the bytes of replaced values that a write of a task would keep.
+func (s *State) historyBytes(t *TaskRecord, w *Write) uint64 {
+	_, whole := s.namespaces.replaced(s.namespaces.getOrEmpty(w.Namespace), &w.Delta)
+	if w.Drop || whole > MaxUndoBytes {
+		return 0
 	}
-	if uint64(len(a.Writes))*MaxUndoBytes <= free {
-		return len(a.Writes)
-	}
-	for i := range a.Writes {
-		w := &a.Writes[i]
-		_, whole := s.namespaces.replaced(s.namespaces.getOrEmpty(w.Namespace), &w.Delta)
-		switch {
-		case w.Drop || whole > MaxUndoBytes: // it keeps nothing
-		case whole > free:
-			return i
-		default:
-			free -= whole
+	if x := s.steps.of(t); x != nil {
+		if _, inGroup := x.positions[w.Namespace]; inGroup { // the step saves a second copy
+			return 2 * whole
 		}
 	}
-	return len(a.Writes)
+	return whole
 }
 
 // removalsFit refuses a transaction that removes so many items that a node cannot hold their keys.
 func (s *State) removalsFit(a *Access) Result {
-	limit := s.memory.limit
-	if s.Level < weighedChanges || limit.Bytes == 0 {
-		return Result{Code: OK}
-	}
 	var items uint64
 	for i := range a.Writes {
 		if w := &a.Writes[i]; w.Drop {
 			items += s.namespaces.getOrEmpty(w.Namespace).Items
 		}
 	}
-	if most := max(limit.Bytes, MaxWholeBytes) / recordBytes * nodeFactor; items > most {
-		return refuse(Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, limit.Node, most)
+	if most := max(s.nodeMemory(), baseMemory) / recordBytes; items > most {
+		return refuse(Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.limit.Node, most)
 	}
 	return Result{Code: OK}
 }

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -68,18 +69,38 @@ func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
 			return f.state.Task(c.ID).State
 		}
 		var writes []Write
-		for i := range 34 {
+		for i := range 35 {
 			name := fmt.Sprintf("n%02d", i)
-			run(setLayer(name, name, 1_000_000))
+			size := 1_000_000
+			if i == 34 {
+				size = 1000 // it fits although the one before does not
+			}
+			run(setLayer(name, name, size))
 			writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
 		}
 		if got := run((&Access{Writes: writes}).CommitTask("all")); got != Succeeded {
 			t.Fatalf("at level %d the transaction is %s", level, got)
 		}
-		for name, want := range map[string]TaskState{"n32": Succeeded, "n33": last} {
+		for name, want := range map[string]TaskState{"n32": Succeeded, "n33": last, "n34": Succeeded} {
 			if got := run(&Submit{ID: "undo" + name, Kind: Restore, Namespace: name, Body: RestoreBody(1)}); got != want {
 				t.Errorf("at level %d the restore of %s is %s, want %s", level, name, got, want)
 			}
+		}
+		const want = "too little memory to keep all values that transaction all replaced"
+		if _, detail := f.state.Task("undon33").Refusal(); last == Failed && !strings.Contains(detail, want) {
+			t.Errorf("the refusal is %q, want %q in it", detail, want)
+		}
+	}
+}
+
+// Under ulimit -d of 1 GiB, a real node stores 270 MB of history at once, and dies of 300 MB. With
+// 230 MB in its account, 150 MB just fit.
+func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
+	f := newSmallFarm(t, 288<<20, 1)
+	for used, fitting := range map[uint64]uint64{0: 270e6, 230e6: 150e6} {
+		f.state.memory.tasks = used
+		if got := f.state.historyBudget(); got > fitting || got < fitting*3/4 {
+			t.Errorf("with %d bytes in the account the budget is %d, want a little less than %d", used, got, fitting)
 		}
 	}
 }
@@ -87,15 +108,36 @@ func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
 func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	var writes []Write
-	for i := range 6 {
+	for i := range 11 {
 		name := fmt.Sprint("n", i)
 		f.state.Advance(0)
 		f.must(setLayer(name, name, 1))
 		f.state.namespaces.get(name).Items = MaxItems // as if it were full
 		writes = append(writes, Write{Namespace: name, Drop: true})
 	}
-	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:5]}).CommitTask("some"))
+	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:10]}).CommitTask("some"))
 	if code, _ := f.state.Task("all").Refusal(); code != Limit || f.state.Task("some").State != Succeeded {
 		t.Errorf("the large transaction gets %q, and the small one is %s", code, f.state.Task("some").State)
+	}
+}
+
+func TestResumedOutcomesComeInPortions(t *testing.T) {
+	s := newStepScene(t)
+	outcome := make([]byte, s.smallPortion())
+	s.do(&OpenStep{ID: "l", Group: trio})
+	for position, name := range trio {
+		s.cell("l", position)
+		s.do(s.logReport(s.state.Head(name).ID, name))
+		failure := s.logReport(s.state.Head(name).ID)
+		failure.Status, failure.Delta, failure.Outcome = Permanent, Delta{}, outcome
+		s.do(failure)
+	}
+	s.wait(1)
+	s.do(loopOf(0, true))
+	for entry := 1; entry <= len(trio); entry++ {
+		if got := len(s.heads()); got != entry {
+			t.Fatalf("%d entries resume %d messages", entry, got)
+		}
+		s.wait(1)
 	}
 }

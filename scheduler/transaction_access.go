@@ -177,10 +177,17 @@ func (d *namespaceStore) writesFit(a *Access, level uint64) Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
-	undoable := s.undoableWrites(t, a)
+	free := s.historyBudget()
+	mayExceed := uint64(len(a.Writes))*2*MaxUndoBytes > free
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		s.namespaces.skipsUndo = i >= undoable
+		if mayExceed {
+			needed := s.historyBytes(t, w)
+			s.namespaces.skipsUndo = needed > free
+			if needed <= free {
+				free -= needed
+			}
+		}
 		if w.Drop {
 			s.dropInCommit(t, w.Namespace)
 			s.remarkOnRemoval(t, w.Namespace)
