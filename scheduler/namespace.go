@@ -37,7 +37,7 @@ type namespaceStore struct {
 	// changedBytes grows with each record that a change writes or deletes. It begins at 0 after
 	// Load, so rules use only differences. See portion_bytes.go.
 	changedBytes uint64
-	skipsUndo    bool // the current change keeps no replaced values, see historyBudget
+	skipsUndo    bool // the current change keeps no replaced values, see historyFits
 
 	// Only queries read these indexes.
 	existing sorted.Map[string, struct{}] // names of the namespaces that exist

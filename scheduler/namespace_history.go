@@ -57,7 +57,7 @@ type undo struct {
 	task             string
 	changed          int
 	complete         bool   // false: the items were too large, and previous is empty
-	skipped          bool   // it is incomplete because of its transaction, see historyBudget
+	skipped          bool   // it is incomplete because of its transaction, see historyFits
 	previous         []Item // previous items; an item without Value and Parts did not exist
 	size             int    // bytes of previous in the record
 	previousInChunks uint64 // bytes of the previous values in chunks

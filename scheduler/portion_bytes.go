@@ -105,9 +105,23 @@ func (s *State) endPostponement(t *TaskRecord) {
 }
 
 // A transaction can empty 1,024 namespaces, and no portion can divide it. Their undo records could
-// exhaust a node. So it keeps the replaced values only as far as the memory allows. In its other
-// namespaces it cannot be undone, like a change beyond MaxUndoBytes.
+// exhaust a node. Such a transaction therefore keeps no replaced values, and cannot be undone, like
+// a change beyond MaxUndoBytes. Keeping a part would not be safe, because reading the other values
+// fills the heap with gaps.
 //
+// historyFits reports whether a transaction keeps its replaced values.
+func (s *State) historyFits(t *TaskRecord, a *Access) bool {
+	budget := s.historyBudget()
+	if uint64(len(a.Writes))*2*MaxUndoBytes <= budget {
+		return true
+	}
+	var needed uint64
+	for i := 0; i < len(a.Writes) && needed <= budget; i++ {
+		needed += s.historyBytes(t, &a.Writes[i])
+	}
+	return needed <= budget
+}
+
 // historyBudget returns the bytes of replaced values that a transaction can keep. The account counts
 // twice, because of its garbage.
 func (s *State) historyBudget() uint64 {

@@ -59,36 +59,36 @@ func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 	}
 }
 
-func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
-	for level, last := range map[uint64]TaskState{weighedChanges - 1: Succeeded, weighedChanges: Failed} {
+func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
+	for _, x := range []struct {
+		level     uint64
+		megabytes int
+		refusal   string
+	}{
+		{level: weighedChanges - 1, megabytes: 34},
+		{level: weighedChanges, megabytes: 33},
+		{level: weighedChanges, megabytes: 34, refusal: "too little memory to keep all values that transaction wipe replaced"},
+	} {
 		f := smallFarm{mustLoad(plainRecords{}), t}
-		f.must(&RaiseLevel{level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
-		run := func(c *Submit) TaskState {
+		f.must(&RaiseLevel{x.level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
+		run := func(c *Submit) *TaskRecord {
 			f.state.Advance(0)
 			f.must(c)
-			return f.state.Task(c.ID).State
+			return f.state.Task(c.ID)
 		}
 		var writes []Write
-		for i := range 35 {
+		for i := range x.megabytes {
 			name := fmt.Sprintf("n%02d", i)
-			size := 1_000_000
-			if i == 34 {
-				size = 1000 // it fits although the one before does not
-			}
-			run(setLayer(name, name, size))
+			run(setLayer(name, name, 1_000_000))
 			writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
 		}
-		if got := run((&Access{Writes: writes}).CommitTask("all")); got != Succeeded {
-			t.Fatalf("at level %d the transaction is %s", level, got)
+		if got := run((&Access{Writes: writes}).CommitTask("wipe")).State; got != Succeeded {
+			t.Fatalf("%+v: the transaction is %s", x, got)
 		}
-		for name, want := range map[string]TaskState{"n32": Succeeded, "n33": last, "n34": Succeeded} {
-			if got := run(&Submit{ID: "undo" + name, Kind: Restore, Namespace: name, Body: RestoreBody(1)}); got != want {
-				t.Errorf("at level %d the restore of %s is %s, want %s", level, name, got, want)
-			}
-		}
-		const want = "too little memory to keep all values that transaction all replaced"
-		if _, detail := f.state.Task("undon33").Refusal(); last == Failed && !strings.Contains(detail, want) {
-			t.Errorf("the refusal is %q, want %q in it", detail, want)
+		restore := run(&Submit{ID: "undo", Kind: Restore, Namespace: "n32", Body: RestoreBody(1)})
+		_, refusal := restore.Refusal()
+		if (restore.State == Succeeded) != (x.refusal == "") || !strings.Contains(refusal, x.refusal) {
+			t.Errorf("%+v: the restore is %s with %q", x, restore.State, refusal)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	var writes []Write
 	for i := range 11 {
-		name := fmt.Sprint("n", i)
+		name := fmt.Sprintf("n%02d", i)
 		f.state.Advance(0)
 		f.must(setLayer(name, name, 1))
 		f.state.namespaces.get(name).Items = MaxItems // as if it were full

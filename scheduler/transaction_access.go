@@ -177,17 +177,9 @@ func (d *namespaceStore) writesFit(a *Access, level uint64) Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
-	free := s.historyBudget()
-	mayExceed := uint64(len(a.Writes))*2*MaxUndoBytes > free
+	s.namespaces.skipsUndo = !s.historyFits(t, a)
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		if mayExceed {
-			needed := s.historyBytes(t, w)
-			s.namespaces.skipsUndo = needed > free
-			if needed <= free {
-				free -= needed
-			}
-		}
 		if w.Drop {
 			s.dropInCommit(t, w.Namespace)
 			s.remarkOnRemoval(t, w.Namespace)
