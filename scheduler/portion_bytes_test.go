@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -58,28 +59,48 @@ func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 	}
 }
 
-func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
-	for level, last := range map[uint64]TaskState{weighedChanges - 1: Succeeded, weighedChanges: Failed} {
+func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
+	for _, x := range []struct {
+		level     uint64
+		megabytes int
+		refusal   string
+	}{
+		{level: weighedChanges - 1, megabytes: 34},
+		{level: weighedChanges, megabytes: 33},
+		{level: weighedChanges, megabytes: 34, refusal: "too little memory to keep all values that transaction wipe replaced"},
+	} {
 		f := smallFarm{mustLoad(plainRecords{}), t}
-		f.must(&RaiseLevel{level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
-		run := func(c *Submit) TaskState {
+		f.must(&RaiseLevel{x.level}, &SetMemory{Bytes: crowdMemory, Node: "n1"})
+		run := func(c *Submit) *TaskRecord {
 			f.state.Advance(0)
 			f.must(c)
-			return f.state.Task(c.ID).State
+			return f.state.Task(c.ID)
 		}
 		var writes []Write
-		for i := range 34 {
+		for i := range x.megabytes {
 			name := fmt.Sprintf("n%02d", i)
 			run(setLayer(name, name, 1_000_000))
 			writes = append(writes, Write{Namespace: name, Delta: Delta{Delete: []string{"layer"}}})
 		}
-		if got := run((&Access{Writes: writes}).CommitTask("all")); got != Succeeded {
-			t.Fatalf("at level %d the transaction is %s", level, got)
+		if got := run((&Access{Writes: writes}).CommitTask("wipe")).State; got != Succeeded {
+			t.Fatalf("%+v: the transaction is %s", x, got)
 		}
-		for name, want := range map[string]TaskState{"n32": Succeeded, "n33": last} {
-			if got := run(&Submit{ID: "undo" + name, Kind: Restore, Namespace: name, Body: RestoreBody(1)}); got != want {
-				t.Errorf("at level %d the restore of %s is %s, want %s", level, name, got, want)
-			}
+		restore := run(&Submit{ID: "undo", Kind: Restore, Namespace: "n32", Body: RestoreBody(1)})
+		_, refusal := restore.Refusal()
+		if (restore.State == Succeeded) != (x.refusal == "") || !strings.Contains(refusal, x.refusal) {
+			t.Errorf("%+v: the restore is %s with %q", x, restore.State, refusal)
+		}
+	}
+}
+
+// Under ulimit -d of 1 GiB, a real node stores 270 MB of history at once, and dies of 300 MB. With
+// 230 MB in its account, 150 MB just fit.
+func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
+	f := newSmallFarm(t, 288<<20, 1)
+	for used, fitting := range map[uint64]uint64{0: 270e6, 230e6: 150e6} {
+		f.state.memory.tasks = used
+		if got := f.state.historyBudget(); got > fitting || got < fitting*3/4 {
+			t.Errorf("with %d bytes in the account the budget is %d, want a little less than %d", used, got, fitting)
 		}
 	}
 }
@@ -87,15 +108,36 @@ func TestLargeTransactionKeepsTheHistoryThatFits(t *testing.T) {
 func TestTransactionCannotRemoveMoreThanANodeHolds(t *testing.T) {
 	f := newSmallFarm(t, crowdMemory, 1)
 	var writes []Write
-	for i := range 6 {
-		name := fmt.Sprint("n", i)
+	for i := range 11 {
+		name := fmt.Sprintf("n%02d", i)
 		f.state.Advance(0)
 		f.must(setLayer(name, name, 1))
 		f.state.namespaces.get(name).Items = MaxItems // as if it were full
 		writes = append(writes, Write{Namespace: name, Drop: true})
 	}
-	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:5]}).CommitTask("some"))
+	f.must((&Access{Writes: writes}).CommitTask("all"), (&Access{Writes: writes[:10]}).CommitTask("some"))
 	if code, _ := f.state.Task("all").Refusal(); code != Limit || f.state.Task("some").State != Succeeded {
 		t.Errorf("the large transaction gets %q, and the small one is %s", code, f.state.Task("some").State)
+	}
+}
+
+func TestResumedOutcomesComeInPortions(t *testing.T) {
+	s := newStepScene(t)
+	outcome := make([]byte, s.smallPortion())
+	s.do(&OpenStep{ID: "l", Group: trio})
+	for position, name := range trio {
+		s.cell("l", position)
+		s.do(s.logReport(s.state.Head(name).ID, name))
+		failure := s.logReport(s.state.Head(name).ID)
+		failure.Status, failure.Delta, failure.Outcome = Permanent, Delta{}, outcome
+		s.do(failure)
+	}
+	s.wait(1)
+	s.do(loopOf(0, true))
+	for entry := 1; entry <= len(trio); entry++ {
+		if got := len(s.heads()); got != entry {
+			t.Fatalf("%d entries resume %d messages", entry, got)
+		}
+		s.wait(1)
 	}
 }

@@ -177,10 +177,9 @@ func (d *namespaceStore) writesFit(a *Access, level uint64) Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
-	undoable := s.undoableWrites(t, a)
+	s.namespaces.skipsUndo = !s.historyFits(t, a)
 	for i := range a.Writes {
 		w := &a.Writes[i]
-		s.namespaces.skipsUndo = i >= undoable
 		if w.Drop {
 			s.dropInCommit(t, w.Namespace)
 			s.remarkOnRemoval(t, w.Namespace)
