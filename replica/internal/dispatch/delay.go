@@ -77,7 +77,7 @@ func (d *Dispatcher) arrive(worker string) (answered func()) {
 // delays implements leases.Roster.Delays. The caller must hold mu.
 func (d *Dispatcher) delays(worker string, link leases.Link) bool {
 	if x, ok := link.(*session); ok {
-		return x.handling.Load()
+		return x.handling.Load() || x.sender.HasQueued()
 	}
 	return d.arriving[worker] > 0
 }

@@ -64,6 +64,8 @@ type Dispatcher struct {
 	pace         checkpointPace
 	leadingSince time.Time      // start of this leadership
 	arriving     map[string]int // number of Hellos of each worker, see arrive
+
+	senders map[string]*store.Sender // of the newest stream of each worker; mu guards it
 }
 
 // Tracer names the spans of attempts. *monitor.Tracer implements it.
@@ -75,6 +77,7 @@ type Tracer interface {
 func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
 	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, logtypes.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
+	d.senders = map[string]*store.Sender{}
 	d.Reads = reads.New(st)
 	st.ReadInputs = d.Reads.Inputs
 	d.roster.Delays = d.delays

@@ -59,7 +59,10 @@ func (d *Dispatcher) Attach(g streams.Worker) error {
 	}
 	go streams.WhileReceiving(ctx, x.extendLease)
 	received := make(chan error, 1)
-	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
+	go func() {
+		received <- x.receiveMessages(g) // it returns when the stream ends
+		d.forgetSender(x)
+	}()
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
 	d.Reads.Disconnect(x.reader)
 	d.reportHangUp(g.Context(), x, hello)
@@ -116,6 +119,9 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 		return denied
 	}
 	defer d.arrive(h.Worker)()
+	if err := d.awaitEarlierReports(ctx, h.Worker); err != nil {
+		return status.Error(codes.Unavailable, err.Error())
+	}
 	if c := d.endPreviousSession(h); c != nil {
 		if _, err := d.store.ProposeWait(ctx, c); err != nil {
 			return status.Error(codes.Unavailable, err.Error())
@@ -312,6 +318,7 @@ func (d *Dispatcher) openSession(h *api.Hello, token string, cancel context.Canc
 		if x.Session, err = d.roster.Open(s, h, x, time.Now()); err == nil {
 			d.withdrawn.Add(uint64(x.RevokedAtStart()))
 			x.reader = d.Reads.Connect(h, x.Push)
+			d.senders[h.Worker] = x.sender
 		}
 	})
 	return x, err
@@ -331,6 +338,9 @@ func (d *Dispatcher) streamBroke(x *session) {
 func (x *session) receiveMessages(g streams.Worker) error {
 	for returned := false; ; {
 		m, err := g.Recv()
+		if errors.Is(err, io.EOF) {
+			x.endIfFailed(x.sender.Flush(g.Context()))
+		}
 		if returned && errors.Is(err, io.EOF) {
 			_, err := x.d.store.ProposeWait(g.Context(), &scheduler.Tick{})
 			x.endIfFailed(err)

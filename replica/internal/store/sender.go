@@ -29,25 +29,38 @@ const (
 )
 
 // Sender proposes the commands of one worker or bulk request, in their order. Only one goroutine
-// may use it.
+// may call Propose, always with the same context.
 type Sender struct {
 	store      *Store
 	window     atomic.Int64
 	unanswered atomic.Int64
 	weight     atomic.Int64  // of the unanswered commands
 	answered   chan struct{} // holds a token after an answer
+	queue      senderQueue
 }
 
 // NewSender returns a sender with the least window.
 func (n *Store) NewSender() *Sender { return &Sender{store: n, answered: make(chan struct{}, 1)} }
 
-// Propose works like Store.Propose, but waits while the window is full or the log is overloaded.
-// If it returns an error, it does not call done.
+// Propose works like Store.Propose, but queues a command beyond the window. It waits while the
+// queues are full or the log is overloaded. If it returns an error, it does not call done.
 func (s *Sender) Propose(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
 	if r := s.store.checkCommand(cmd); r.Code != scheduler.OK {
 		done(r, nil)
 		return nil
 	}
+	p := proposal{command: Encode(cmd), weight: s.store.weigh(cmd), done: done}
+	if s.enqueue(ctx, p) {
+		return nil
+	}
+	if err := s.Flush(ctx); err != nil {
+		return err
+	}
+	return s.sendInTurn(ctx, p)
+}
+
+// sendInTurn waits until the window and the log can take a command.
+func (s *Sender) sendInTurn(ctx context.Context, p proposal) error {
 	for s.isFull() {
 		select {
 		case <-s.answered:
@@ -55,9 +68,8 @@ func (s *Sender) Propose(ctx context.Context, cmd scheduler.Command, done func(s
 			return ctx.Err()
 		}
 	}
-	encoded, weight := Encode(cmd), s.store.weigh(cmd)
 	for {
-		err := s.send(encoded, weight, done)
+		err := s.send(p.command, p.weight, p.done)
 		if !errors.Is(err, logtypes.ErrOverloaded) {
 			return err
 		}

@@ -30,6 +30,7 @@ type Store struct {
 	reign atomic.Pointer[chan struct{}]
 
 	sentBytes      atomic.Int64 // see maxSentBytes
+	queuedBytes    atomic.Int64 // see maxQueuedBytes
 	singleCommands atomic.Int64 // unanswered commands without a Sender
 }
 

@@ -1,0 +1,28 @@
+package dispatch
+
+import "context"
+
+// The queue of a sender can outlive its stream. A supervisor restarts a crashed worker at once, and
+// its Hello would turn the queued reports into stale ones, whose tasks would run again. So that Hello
+// waits for the queue. The end of the lease waits too, see delays.
+
+// awaitEarlierReports waits until the queued commands of a worker's previous stream are in the log.
+func (d *Dispatcher) awaitEarlierReports(ctx context.Context, worker string) error {
+	d.mu.Lock()
+	sender := d.senders[worker]
+	d.mu.Unlock()
+	if sender == nil {
+		return nil
+	}
+	return sender.Flush(ctx)
+}
+
+// forgetSender forgets the sender of a stream that has ended, as soon as its queue is empty.
+func (d *Dispatcher) forgetSender(x *session) {
+	_ = x.sender.Flush(d.life.Ctx) // it fails only if the node stops
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.senders[x.Worker()] == x.sender {
+		delete(d.senders, x.Worker())
+	}
+}
