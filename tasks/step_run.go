@@ -154,12 +154,6 @@ func (s *step) readers() int {
 // collect calls read for several parts at once, and delivers their results in order. It stops
 // delivering at the first undecided part, and returns that part and all later ones. If the user
 // interrupts a step in a, b and c while only b still runs, collect delivers a and returns b and c.
-// cancel cancels the tasks of the undecided parts after ctx has ended. A running task can succeed
-// in spite of that, so cancel then waits a limited time for the end of each task. It delivers and
-// returns parts as collect does.
-//
-// A task that the farm does not know has changed nothing. With a short Keep, however, it may have
-// succeeded and expired, so its outcome stays unknown.
 func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*stepPart) {
 	for _, p := range parts {
 		p.read = make(chan struct{})
@@ -260,7 +254,12 @@ func (s *step) deliver(p *stepPart) {
 	p.info = nil
 }
 
-// cancel cancels the tasks of undecided parts after the end of ctx. It delivers and returns parts like collect.
+// cancel cancels the tasks of the undecided parts after ctx has ended. A running task can succeed
+// in spite of that, so cancel then waits a limited time for the end of each task. It delivers and
+// returns parts as collect does.
+//
+// A task that the farm does not know has changed nothing. With a short Keep, however, it may have
+// succeeded and expired, so its outcome stays unknown.
 func (s *step) cancel(ctx context.Context, parts []*stepPart) (undelivered []*stepPart) {
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(parts))*cancelTimePer)
 	defer done()
