@@ -167,7 +167,10 @@ func testGroupGrownAtTheFront(x teller) {
 // A step has no record if a single task has begun it.
 func testUnorderedStep(x teller) {
 	v := x.group("loose0", "loose1")
-	for warnings, task := range []tasks.Task{{ID: "quiet", Source: "Pass(1)"}, {ID: "loose", Source: `farm.Send("loose1", "Add")`}} {
+	for warnings, task := range []tasks.Task{
+		{ID: "quiet", Source: `Pass(1); farm.Submit(farm.Task{Source: "0"})`},
+		{ID: "loose", Source: `farm.Send("loose1", "Add")`},
+	} {
 		single := task
 		single.Namespace = "loose0"
 		_, err := x.Run(x.ctx, single)

@@ -136,14 +136,15 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
 		mayBeCell := parent.Parent == "" && parent.Namespace != ""
-		if mayBeCell && t.Namespace != parent.Namespace && !t.startsLate() {
+		isForOthers := t.Namespace != "" && t.Namespace != parent.Namespace
+		if mayBeCell && isForOthers && !t.startsLate() {
 			parent.options().sentUnordered = true
 		}
 	}
 }
 
-// SentUnordered reports whether a client's task outside a recorded step has sent a message out of
-// its namespace. If the task is a cell of a step without a record, that message can overtake a cell.
+// SentUnordered reports whether a client's task outside a recorded step has sent a message to
+// another namespace. If the task is a cell of a step without a record, that message can overtake a cell.
 func (t *TaskRecord) SentUnordered() bool { return t.Options != nil && t.Options.sentUnordered }
 
 func (x *stepRecord) newLink(wave, sender, sent uint64) *stepLink {
