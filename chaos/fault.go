@@ -98,9 +98,9 @@ var faults = map[string]fault{
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
 	"crash-stored":             {"kill the leader after it has stored chunks, before it commits them", withLargeFiles(crashStored)},
-	"wipe-holder":              {"delete the data of one of the two nodes that have the files of a job", withLargeFiles(wipeHolder)},
+	"wipe-holder":              {"delete the data of one of the two nodes that have the files of a job", withLargeFiles(wipeNodeWithChunks)},
 	"damage-chunks":            {"damage or delete each chunk on one of the nodes", withLargeFiles(damageChunks)},
-	"no-room-for-chunks":       {"make the writes of chunks fail on a node, as if its disk were full", withLargeFiles(noRoomForChunks)},
+	"no-room-for-chunks":       {"make the writes of chunks fail on a node, as if its disk were full", withLargeFiles(noSpaceForChunks)},
 	"wipe-all-in-turn":         {"delete the data of all nodes, one after the other, during jobs with large files", withLargeFiles(wipeAllInTurn)},
 	"back-up-removal":          {"remove a job with large files during a backup, and restore that backup", withLargeFiles(backUpRemoval)},
 	"crash-staged":             {"kill a command that has staged chunks for its local farm, and damage the chunks of that farm", crashStaged},
@@ -146,15 +146,27 @@ func (x *run) kill(nodes ...*node) error {
 }
 
 // killAndRestart kills nodes and starts them again after a random time. If a majority is
-// left, it first waits until the cluster acknowledges new calls.
-func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (string, error) {
+// left, it first waits until the cluster acknowledges new calls, and has replayed the witness.
+func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (_ string, err error) {
+	keepsMajority := 2*len(nodes) < len(x.cluster.members())
+	var witness *tasks.Submitted
+	if x.scenario.needsReplays && keepsMajority {
+		if witness, err = x.placeWitness(ctx, nodes[0]); err != nil {
+			return "", err
+		}
+	}
 	acked := x.history.nextAck()
 	before := processIDs(nodes)
 	if err := x.kill(nodes...); err != nil {
 		return "", err
 	}
-	if 2*len(nodes) < len(x.cluster.members()) {
+	if keepsMajority {
 		if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+			return "", err
+		}
+	}
+	if witness != nil {
+		if err := x.awaitReplay(ctx, witness, nodes[0]); err != nil {
 			return "", err
 		}
 	}

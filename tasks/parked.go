@@ -32,6 +32,10 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
+	if before.GetHeard() {
+		remark.Tell(ctx, fmt.Sprintf("task %s runs again, although its client may have seen the failure and repeated the work: "+
+			"check that, because the work would then happen twice", id))
+	}
 	if isEarly(before) && r.GetTask().GetNotBefore() != before.UnusedStart {
 		start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
 		remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", id, start))
@@ -40,7 +44,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 }
 
 // Drop removes a failed or cancelled task before its retention period is over. It also removes a succeeded
-// task that has kept files, once its job has ended, which makes room for other files. Dropping a task that
+// task that has kept files, once its job has ended, which makes space for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForRemark(ctx, id)

@@ -122,6 +122,8 @@ var limitTables = []struct {
 		{"remembered keys of HTTP requests that cancel, retry or remove", "scheduler.MaxReceipts", "number"},
 		{"failed or lost concurrent attempts after which a task gets no further second attempt", "scheduler.maxMishaps", "number"},
 		{"slots that `-j` gives a local farm", "cmd/farm/internal/connect.maxLeastSlots", "number"},
+		{"shortest time of `farm dev --kill-every`", "cmd/farm/internal/dev.minKillEvery", "time"},
+		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/dev.maxKillEvery", "time"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
 		{"the same if they are very short, and farm chooses the number", "internal/taskopts/batches.Large", "number"},
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},
@@ -408,7 +410,7 @@ func (c constants) value(folder, name string) (int64, error) {
 	}
 	n, exact := constant.Int64Val(constant.ToInt(v))
 	if !exact {
-		return 0, fmt.Errorf("%s is no integer", name)
+		return 0, fmt.Errorf("%s is not an integer", name)
 	}
 	return n, nil
 }

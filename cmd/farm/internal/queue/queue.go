@@ -4,6 +4,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -37,7 +38,7 @@ func (a *actions) queueLsCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list queues", UsageText: "farm queue list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "List paused queues, and queues with limits or with unfinished or parked tasks. \"Delayed\" tasks wait for a time " +
 			"or for other tasks. \"Parked\" tasks have failed, and wait for \"farm task retry\" or \"farm task remove\". \"Limited\" " +
-			"tasks wait only because of a limit or a pause.",
+			"tasks wait only because of a limit or a pause. If a queue limits the rate or the concurrency of its keys, a terminal gets these limits below the table.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			list, err := conn.Queues(ctx)
 			if err != nil {
@@ -61,8 +62,34 @@ func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
 	}
 	if !asJSON {
 		t.Print()
+		a.showKeyLimits(list)
 	}
 	return nil
+}
+
+// showKeyLimits prints the limits of keys on a terminal. The table already fills 80 columns, so a
+// further column would displace the numbers of tasks.
+func (a *actions) showKeyLimits(list []*tasks.Queue) {
+	if !a.io.OutTerm {
+		return
+	}
+	for _, q := range list {
+		if limits := keyLimitsText(q); limits != "" {
+			fmt.Fprintf(a.io.Out, "%s limits each key to %s\n", q.Name, limits)
+		}
+	}
+}
+
+// keyLimitsText returns the limits of each key, such as "100/m, 2 at a time", or "" without any.
+func keyLimitsText(q *tasks.Queue) string {
+	var limits []string
+	if q.KeyRate.Count > 0 {
+		limits = append(limits, q.KeyRate.String())
+	}
+	if q.KeyConcurrency > 0 {
+		limits = append(limits, fmt.Sprintf("%d at a time", q.KeyConcurrency))
+	}
+	return strings.Join(limits, ", ")
 }
 
 func limitText(n int) string {

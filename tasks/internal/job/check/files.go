@@ -114,14 +114,14 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel,
 	return p, entries, cargo.Content{Grants: m.Grants}.CheckGrants(entries)
 }
 
-// checkRoom returns ErrLimit if the farm cannot store the files that the job does not have yet.
-func (m *Plan) checkRoom(ctx context.Context) error {
+// checkSpace returns ErrLimit if the farm cannot store the files that the job does not have yet.
+func (m *Plan) checkSpace(ctx context.Context) error {
 	if m.Listed == nil && len(m.Attachments.Parcels) == 0 {
 		return nil
 	}
 	var bytes int64
 	var stored []int64
-	if m.Listed != nil && !m.Reuse { // a reused input needs no room
+	if m.Listed != nil && !m.Reuse { // a reused input needs no space
 		stored = m.Listed.stored
 	}
 	switch job, err := m.farm.Job(ctx, m.ID); {
@@ -130,14 +130,14 @@ func (m *Plan) checkRoom(ctx context.Context) error {
 	case !errors.Is(err, conn.ErrNotFound):
 		return err
 	default:
-		if bytes, err = m.farm.Cargo.RoomFor(ctx, m.Attachments.Parcels); err != nil {
+		if bytes, err = m.farm.Cargo.MissingBytes(ctx, m.Attachments.Parcels); err != nil {
 			return err
 		}
 	}
 	for _, n := range stored {
 		bytes += n
 	}
-	return m.farm.Cargo.CheckRoom(ctx, bytes)
+	return m.farm.Cargo.CheckSpace(ctx, bytes)
 }
 
 // chooseAttributes decides whether the files of a map keep their attributes. A continued job keeps its choice, because its
@@ -153,7 +153,8 @@ func (m *Plan) chooseAttributes(ctx context.Context) error {
 	return err
 }
 
-// choosePlain decides whether the bundles of a map get twins. Jobs that reuse results are younger than those workers.
+// choosePlain decides whether to upload a second copy of each bundle for old workers. They cannot
+// run jobs with Reuse, so these need none.
 func (m *Plan) choosePlain(ctx context.Context) (err error) {
 	hasFiles := m.Listed != nil || len(m.Attachments.Shared) > 0 || m.OutDir != ""
 	if !m.Attributes || m.Reuse || !hasFiles {
