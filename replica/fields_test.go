@@ -202,7 +202,7 @@ func TestEveryFieldOfReports(t *testing.T) {
 			count, last = count+1, name
 			check(stream.Send(&api.FromWorker{Completes: []*api.Complete{report}}))
 			assign(fmt.Sprint("t", count))
-			if report.Task == id && report.Attempt == 1 {
+			if report.Task == id && report.Attempt == 1 && report.Read == 0 { // the report of a read ends no task
 				eventually(t, "the end of the attempt after "+name, func() bool {
 					task := c.call(&api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}).GetTask()
 					return task != nil && (task.State != "running" || task.Attempt > 1)
