@@ -93,7 +93,8 @@ func TestNothingOfAWorkerPassesItsQueuedReports(t *testing.T) {
 			for len(farm.proposed) > 0 {
 				got = append(got, <-farm.proposed)
 			}
-			if got = slices.Compact(got); !slices.Equal(got, want) || len(d.senders) > 0 {
+			got = slices.Compact(got)
+			if !slices.Equal(got, want) || len(d.senders) > 0 {
 				t.Errorf("after %v, the log has %v, want %v; %d senders are left", end, got, want, len(d.senders))
 			}
 		})
