@@ -65,6 +65,10 @@ func (t *TaskRecord) Hearing() source.Hearing {
 }
 
 func (t *TaskRecord) hearingOf(kind source.Failure) source.Hearing {
+	isCallOfLoop := t.isCell() && t.link().inLoop && t.Source() == source.Call
+	if isCallOfLoop { // the farm has made the call, so no client can have repeated it
+		return source.Unheard
+	}
 	return t.Source().Hearing(kind, t.isAwaited())
 }
 
