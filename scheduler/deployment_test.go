@@ -61,7 +61,7 @@ func (s *bank) report(id string, c Complete) Code {
 	s.t.Helper()
 	s.state = mustLoad(s.state.settled())
 	x := s.state.Task(id)
-	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, "n1", 1, x.Epoch
+	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, "n1", x.Incarnation, x.Epoch
 	c.BaseVersion = s.state.namespaces.get(x.Namespace).Version
 	s.want(OK, "", &c)
 	if err := s.state.CheckRecords(func() error { return nil }); err != nil {

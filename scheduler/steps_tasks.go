@@ -22,6 +22,7 @@ type stepLink struct {
 	inLoop bool
 
 	heldIndex heap.Position
+	dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
 }
 
 // linkPhase is the progress of a live task on its way into a line.
@@ -272,6 +273,8 @@ func (s *State) leaveStep(t *TaskRecord) {
 	s.stepEvent(t)
 	position, inGroup := x.positions[t.Namespace]
 	switch {
+	case k.dismissed:
+		t.Options.step = nil
 	case t.stallsLoop():
 		x.failed++
 		x.stalled = append(x.stalled, t.Namespace)

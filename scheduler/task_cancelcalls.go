@@ -32,6 +32,11 @@ func (n *pendingEvent) cancels(t *TaskRecord) bool {
 	return n.remover == "" || t.Options.ownMessage
 }
 
+// isOwnRemoval reports whether a method has removed its own namespace.
+func (n *pendingEvent) isOwnRemoval() bool {
+	return n.remover != "" && n.state != onlyTied && n.state != withTimers
+}
+
 func (n *pendingEvent) cause() string {
 	if n.remover == "" {
 		return "its deployment was removed"
@@ -62,6 +67,9 @@ func (s *State) cancelCall(t *TaskRecord, n *pendingEvent) {
 		s.revokeWithSuccessors(t)
 	}
 	t.addCause(n.cause())
+	if n.isOwnRemoval() {
+		s.dismissMessage(t)
+	}
 	s.finish(t, Cancelled, nil)
 }
 

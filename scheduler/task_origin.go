@@ -62,6 +62,20 @@ func (l *liveList) countMessage(t *TaskRecord, by int) {
 	}
 }
 
+// dismissMessage takes a message out of its step, just before its object cancels it by removing
+// itself. As a failure, it would stop the step although the program has worked as written. A
+// resumption would then create the object again, or wait for a reply that must never run.
+func (s *State) dismissMessage(t *TaskRecord) {
+	if s.Level < recordedSteps {
+		return
+	}
+	s.live.countMessage(t, -1)
+	t.Options.origin = ""
+	if k := t.link(); k != nil {
+		k.dismissed = true
+	}
+}
+
 // isFailedMessage reports whether a task with an origin has failed or was cancelled. A request does
 // not count if its reply gets that outcome, because the sender then handles it.
 func (t *TaskRecord) isFailedMessage() bool {

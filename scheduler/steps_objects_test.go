@@ -1,0 +1,60 @@
+package scheduler
+
+import (
+	"slices"
+	"testing"
+
+	"farm/internal/work/source"
+)
+
+// newBankWithLoop begins the loop l of one round in acct-1, and returns the ID of its cell too.
+func newBankWithLoop(t *testing.T) (*bank, string) {
+	s := newBank(t)
+	s.want(OK, "", &RaiseLevel{recordedSteps})
+	has := append(slices.Clone(runsEverything), "level:9")
+	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
+	s.want(OK, s.ci, &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Task: methodCall("", "", "A.Pay", "")})
+	return s, s.state.Head("acct-1").ID
+}
+
+// closeWithOpenMessages lets acct-1 remove itself while a reply and a message to itself are due.
+func (s *bank) closeWithOpenMessages(cell string) {
+	c := Complete{Status: Success}
+	c.ask(cell+"/1", "acct-1", "acct-2")
+	c.Submits = append(c.Submits, methodCall(cell+"/2", "acct-1", "A.Tick", ""), methodCall(cell+"/3", "acct-1", "A.Tick", ""))
+	s.report(cell, c)
+	s.report(cell+"/1", Complete{Status: Success})
+	s.report(cell+"/2", Complete{Status: Success, Removes: true})
+}
+
+func TestObjectThatRemovesItselfFailsNoLoop(t *testing.T) {
+	s, cell := newBankWithLoop(t)
+	s.closeWithOpenMessages(cell)
+	if x := s.state.StepInfo("l", nil); x.State != Succeeded {
+		t.Errorf("the loop is %v, with %d failures", x.State, x.Failures)
+	}
+	s.want(OK, "", &Retry{ID: cell + "/3"})
+	if x := s.state.StepInfo("l", nil); x.Failures != 0 || x.Messages != 0 {
+		t.Errorf("after a retry, the loop has %d failures and %d messages", x.Failures, x.Messages)
+	}
+}
+
+func TestObjectThatRemovesItselfFailsNoMessage(t *testing.T) {
+	for level, want := range map[uint64]int{recordedSteps - 1: 2, recordedSteps: 0} {
+		s := newBank(t)
+		s.want(OK, "", &RaiseLevel{level})
+		s.want(OK, s.web, methodCall("o", "acct-1", "A.Pay", ""))
+		s.closeWithOpenMessages("o")
+		if live, failed, _ := s.state.MessagesFrom("o", 9); live != 0 || len(failed) != want {
+			t.Errorf("at level %d, %d messages are live and %d have failed, want 0 and %d", level, live, len(failed), want)
+		}
+	}
+}
+
+func TestFailedCallOfALoopIsUnheard(t *testing.T) {
+	s, cell := newBankWithLoop(t)
+	s.report(cell, Complete{Status: Permanent, Cause: declined})
+	if got := s.state.Task(cell).Hearing(); got != source.Unheard {
+		t.Errorf("the failure is %v", got)
+	}
+}
