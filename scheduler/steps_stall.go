@@ -34,11 +34,7 @@ func (s *State) LoopWaitsFor(id string, token *Token) string {
 		return ""
 	}
 	reasons := s.WaitReasons()
-	for _, name := range x.group {
-		t := s.Head(name)
-		if s.steps.of(t) != x {
-			continue
-		}
+	for _, t := range s.nextTasksOf(x) {
 		switch reason := reasons.Of(t); {
 		case !reason.Stuck:
 		case token.hides(t):
@@ -48,6 +44,31 @@ func (s *State) LoopWaitsFor(id string, token *Token) string {
 		}
 	}
 	return ""
+}
+
+// examinedOfRound is the number of live tasks behind a round's first cell that nextTasksOf examines.
+const examinedOfRound = 1000
+
+// nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks
+// elsewhere, such as the subtask for a handler that no worker has.
+func (s *State) nextTasksOf(x *stepRecord) (list []*TaskRecord) {
+	for _, name := range x.group {
+		if t := s.Head(name); s.steps.of(t) == x {
+			list = append(list, t)
+		}
+	}
+	first := s.Task(x.cellID(x.round, 0))
+	if first == nil {
+		return list
+	}
+	s.LiveFrom(first.Order, examinedOfRound, func(t *TaskRecord) bool {
+		_, inGroup := x.positions[t.Namespace]
+		if !inGroup && s.steps.of(t) == x && !t.isWithheld() {
+			list = append(list, t)
+		}
+		return true
+	})
+	return list
 }
 
 // hides reports whether a task is beyond the patterns of a token, which can be nil.
