@@ -60,6 +60,13 @@ func (s tillShop) reads() {
 			s.Errorf("the metrics lack %s", series)
 		}
 	}
+
+	s.farm("call", "--detach", "--id", "reads", "--rounds", "1", "till-read{0..1}", "Till.Add", "0").has(s.T, 0)
+	if r := s.farm("call", "--read", "till-read{0..1}", "Till.Add", "0"); !strings.Contains(r.err, "loop reads has not ended") {
+		s.Errorf("a group in the middle of a round: %+v", r)
+	}
+	s.farm("queue", "resume", "default").has(s.T, 0)
+	s.farm("task", "wait", "reads").has(s.T, 0, "has ended")
 }
 
 func (s tillShop) metricsOfAllNodes() string {

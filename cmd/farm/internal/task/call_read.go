@@ -50,6 +50,11 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 	if err != nil {
 		return err
 	}
+	if len(namespaces) > 1 {
+		if err := a.warnOfUnfinished(ctx, conn.View(namespaces...)); err != nil {
+			return err
+		}
+	}
 	var inputs []json.RawMessage
 	if call.input != nil {
 		inputs = append(inputs, call.input)
@@ -79,6 +84,15 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 		}
 	}
 	return first
+}
+
+// warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
+func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
+	warning, err := view.MessageWarning(ctx, group, "farm call")
+	if warning != "" {
+		a.io.Message("%s", warning)
+	}
+	return err
 }
 
 // showRead shows the results of Client.ReadObject.
