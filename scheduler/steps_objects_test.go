@@ -58,3 +58,28 @@ func TestFailedCallOfALoopIsUnheard(t *testing.T) {
 		t.Errorf("the failure is %v", got)
 	}
 }
+
+func TestLoopContinuesWithoutTheReplyOfARemovedObject(t *testing.T) {
+	for _, repair := range []string{"resume", "remove"} {
+		s, cell := newBankWithLoop(t)
+		c := Complete{Status: Success}
+		c.ask(cell+"/1", "acct-1", "acct-2")
+		c.Submits = append(c.Submits, methodCall(cell+"/2", "acct-3", "A.Tick", ""))
+		s.report(cell, c)
+		reply := s.state.Task(cell + "/1").tie().reply
+		s.report(cell+"/1", Complete{Status: Success})
+		s.want(OK, "", &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
+		s.report(cell+"/2", Complete{Status: Success})
+		if got := s.state.StepInfo("l", nil).State; got != Failed {
+			t.Fatalf("after the removal of the object, the loop is %v", got)
+		}
+		if repair == "remove" {
+			s.want(OK, "", &RemoveTask{ID: reply})
+		} else {
+			s.want(OK, s.ci, &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Resume: true, Task: methodCall("", "", "A.Pay", "")})
+		}
+		if got := mustLoad(s.state.settled()).StepInfo("l", nil).State; got != Succeeded {
+			t.Errorf("after %s, the loop is %v", repair, got)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+
+	"farm/internal/work/source"
 )
 
 // A message has the program of its sender, and its own options. A plain retry would therefore fail
@@ -47,10 +49,26 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 		x.failed--
 		cell.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
 		s.createCell(x, cell)
+	case s.isReplyToRemoved(t) && s.permitsWork(x.by, &RemoveTask{ID: t.ID}).Code == OK:
+		s.discard(&RemoveTask{ID: t.ID})
 	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
 		s.retention.removeRetained(t)
 		s.reviseMessage(x, t)
 		s.revive(t, "")
+	}
+}
+
+// isReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
+// It must never run, so a step that waited for its retry could never continue.
+func (s *State) isReplyToRemoved(t *TaskRecord) bool {
+	return t.Source() == source.Reply && !s.ties().holds(t)
+}
+
+// uncountFailure lets a loop continue without a finished task that is being removed.
+func (s *State) uncountFailure(t *TaskRecord) {
+	if t.stallsLoop() {
+		s.steps.of(t).failed--
+		s.stepEvent(t)
 	}
 }
 

@@ -247,11 +247,12 @@ func (s *State) discard(c *RemoveTask) Result {
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
-	case t.stallsLoop():
+	case t.stallsLoop() && !s.isReplyToRemoved(t):
 		return refuse(Conflict, `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`, t.link().id, t.ID)
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
+	s.uncountFailure(t)
 	s.forgetFinished(t)
 	if t.Source() == source.Request { // its reply has waited for a repair
 		s.dependencies.end(t)
