@@ -49,6 +49,7 @@ const (
 	partChanged                         // the step has changed it, and no undo has restored it
 	partReset                           // it was set, restored or removed after such a change
 	partVoted                           // it wants the loop to end after this round
+	partRemoved                         // a method of the step has removed it
 )
 
 // stepRecord is a plain step or a loop.

@@ -97,6 +97,9 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 // undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
 func (s *State) undoAllowed(x *stepRecord, position int) Result {
 	n, flags := s.namespaces.get(x.group[position]), x.parts[position]
+	if flags&partRemoved != 0 {
+		return refuse(Conflict, "the step has removed it with its history, so only a backup has its earlier content")
+	}
 	if n == nil {
 		return Result{Code: OK}
 	}

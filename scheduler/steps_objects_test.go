@@ -83,3 +83,28 @@ func TestLoopContinuesWithoutTheReplyOfARemovedObject(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnRemovalIsTheWorkOfItsLoop(t *testing.T) {
+	for _, resets := range []int{0, 1} {
+		s, _ := newBankWithLoop(t)
+		round := func(n uint64, c Complete) {
+			s.want(OK, s.ci, &OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: n, Task: methodCall("", "", "A.Pay", "")})
+			s.report(s.state.Head("acct-1").ID, c)
+		}
+		writes := Complete{Status: Success, Delta: Delta{Put: []Item{{Key: "v/N", Value: []byte{1}}}}}
+		round(1, writes)
+		if resets > 0 {
+			s.want(OK, "", &Submit{ID: "drop", Namespace: "acct-1", Kind: Drop})
+		}
+		for i, c := range []Complete{{Status: Success, Removes: true}, writes} {
+			round(uint64(2+i), c)
+			x := s.state.StepDetails("l", nil)
+			if len(x.Reset) != resets {
+				t.Errorf("after round %d, %d namespaces count as reset, want %d", x.Done, len(x.Reset), resets)
+			}
+			if x.Obstacles[0] == "" {
+				t.Errorf("after round %d, an undo would succeed without restoring the object", x.Done)
+			}
+		}
+	}
+}

@@ -152,6 +152,24 @@ func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	}
 }
 
+// followOwnRemoval updates the step of a method that is about to remove its namespace. The trail
+// goes with the namespace, and wasReset must not take that for the work of somebody else.
+func (s *State) followOwnRemoval(t *TaskRecord) {
+	x := s.steps.of(t)
+	if x == nil {
+		return
+	}
+	position, inGroup := x.positions[t.Namespace]
+	if !inGroup {
+		return
+	}
+	if s.namespaces.wasReset(x, position) {
+		x.parts[position] |= partReset
+	}
+	x.parts[position] &^= partChanged
+	x.parts[position] |= partRemoved
+}
+
 // onlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
 // Such a look is no work. It becomes a part of the newest step, and is undone with it.
 func (d *namespaceStore) onlyImports(n *NamespaceRecord, c *Delta) bool {
@@ -317,7 +335,7 @@ func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
 func (d *namespaceStore) wasReset(x *stepRecord, position int) bool {
 	flags, n := x.parts[position], d.getOrEmpty(x.group[position])
 	if flags&partChanged == 0 {
-		return false
+		return flags&partRemoved != 0 && flags&partReset != 0
 	}
 	return flags&partReset != 0 || !n.hasTrail || d.trailOf(n).since > x.lastChange
 }

@@ -170,6 +170,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		if c.Removes {
 			s.remarkOnRemoval(t, t.Namespace)
 			s.remarkOnEndedRequests(t, t.Namespace)
+			s.followOwnRemoval(t)
 		}
 		s.finish(t, Succeeded, c.Outcome)
 		if c.Removes {
