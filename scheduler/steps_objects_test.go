@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -106,5 +107,22 @@ func TestOwnRemovalIsTheWorkOfItsLoop(t *testing.T) {
 				t.Errorf("after round %d, an undo would succeed without restoring the object", x.Done)
 			}
 		}
+	}
+}
+
+func TestOwnRemovalInPortionsFailsNoLoop(t *testing.T) {
+	s, cell := newBankWithLoop(t)
+	s.want(OK, "", &SetMemory{Bytes: 32 << 10 * portionPart, Node: "n"})
+	c := Complete{Status: Success, Removes: true}
+	for i := range 100 {
+		c.Submits = append(c.Submits, methodCall(fmt.Sprint(cell, "/", i), "acct-1", "A.Tick", ""))
+	}
+	s.report(cell, c)
+	for range 20 {
+		s.state.Advance(s.state.Clock + 1)
+		s.want(OK, "", &Tick{})
+	}
+	if x := s.state.StepInfo("l", nil); x.State != Succeeded {
+		t.Errorf("the loop is %v, with %d failures", x.State, x.Failures)
 	}
 }

@@ -66,11 +66,16 @@ func (s *State) cancelCall(t *TaskRecord, n *pendingEvent) {
 	if t.State == Running {
 		s.revokeWithSuccessors(t)
 	}
+	s.applyCause(t, n)
+	s.finish(t, Cancelled, nil)
+}
+
+// applyCause records the reason of a cancellation in a task that ends in this entry.
+func (s *State) applyCause(t *TaskRecord, n *pendingEvent) {
 	t.addCause(n.cause())
 	if n.isOwnRemoval() {
 		s.dismissMessage(t)
 	}
-	s.finish(t, Cancelled, nil)
 }
 
 // cancelMoreCalls continues the cancellations.

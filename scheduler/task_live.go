@@ -80,7 +80,7 @@ func (l *liveList) where(keep func(*TaskRecord) bool) []*TaskRecord {
 func (s *State) renew(t *TaskRecord) {
 	s.redate(t)
 	if n := s.cancellationOf(t); n != nil {
-		t.addCause(n.cause())
+		s.applyCause(t, n)
 		t.Cancelling = true
 		s.cancelled = append(s.cancelled, t)
 	}
