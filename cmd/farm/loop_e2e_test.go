@@ -118,6 +118,7 @@ func (f loopFarm) explainsItsWait() {
 	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--cpus", "999", "w*", code)
 	f.want(0, "999 CPUs", "", "task", "show", "w")
 	f.want(0, "", "", "task", "cancel", "--ns", "w*")
+	f.want(0, "(and further tasks in w1)", "", "task", "show", "w")
 	f.want(0, "", "", "exec", "--detach", "--id", "w", "--rounds", "2", "--resume", "{}", "w*", code)
 	await(f.T, "the problem in the status", func() bool {
 		return strings.Contains(runProcess(f.T, f.dir, "", "status").out, "waits in farm.Wait")

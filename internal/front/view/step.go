@@ -97,26 +97,6 @@ func MessageProgress(due, failed int) string {
 	return fmt.Sprintf("messages: %d unfinished, %d failed", due, failed)
 }
 
-// FailedMessages returns a line for each different error of failed messages.
-func FailedMessages(failed []*tasks.NamespaceError) (lines []string) {
-	receivers := map[string][]string{}
-	reason := func(e *tasks.NamespaceError) string { return fmt.Sprint(errors.Unwrap(e.Err)) }
-	for _, e := range failed {
-		receivers[reason(e)] = append(receivers[reason(e)], e.Namespace)
-	}
-	for _, e := range failed {
-		switch names := receivers[reason(e)]; {
-		case len(names) == 1:
-			lines = append(lines, e.Error())
-		case len(names) > 1:
-			slices.Sort(names[1:])
-			lines = append(lines, fmt.Sprintf("%v (and further messages to %s)", e, Selection(slices.Compact(names[1:]))))
-		}
-		delete(receivers, reason(e))
-	}
-	return lines
-}
-
 // MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or with due or failed messages, or "".
 // The line suggests the given command for running steps. The warning is only advice, so the
 // function fails only if the farm does not answer.

@@ -72,8 +72,8 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		line("started", object.Started)
 		line("changed", object.Changed)
 		line("problem", l.Problem)
-		for _, failed := range l.Failed {
-			line("error", failed.Error())
+		for _, failure := range view.LoopFailures(l) {
+			line("error", failure)
 		}
 	})
 }

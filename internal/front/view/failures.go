@@ -1,0 +1,56 @@
+package view
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"farm/tasks"
+)
+
+// noReceiver stands for the namespace of a failed task that has none, see tasks.Messages.
+const noReceiver = "?"
+
+// FailedMessages returns a line for each different error of failed messages.
+func FailedMessages(failed []*tasks.NamespaceError) []string {
+	return failureLines(failed, "messages", "to")
+}
+
+// LoopFailures returns a line for each different error of a loop's cells and messages.
+func LoopFailures(l *tasks.Loop) []string { return failureLines(l.Failed, "tasks", "in") }
+
+func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lines []string) {
+	receivers := map[string][]string{}
+	reason := func(e *tasks.NamespaceError) string { return fmt.Sprint(errors.Unwrap(e.Err)) }
+	for _, e := range failed {
+		receivers[reason(e)] = append(receivers[reason(e)], e.Namespace)
+	}
+	for _, e := range failed {
+		switch names := receivers[reason(e)]; {
+		case len(names) == 1:
+			lines = append(lines, failureText(e))
+		case len(names) > 1:
+			lines = append(lines, fmt.Sprintf("%s (and further %s%s)", failureText(e), noun, receiverPhrase(preposition, names[1:])))
+		}
+		delete(receivers, reason(e))
+	}
+	return lines
+}
+
+// failureText leaves out a missing namespace.
+func failureText(e *tasks.NamespaceError) string {
+	if e.Namespace == noReceiver {
+		return e.Err.Error()
+	}
+	return e.Error()
+}
+
+// receiverPhrase returns a text like " to a{1..3}", or "" if the list has no namespace. It changes the list.
+func receiverPhrase(preposition string, names []string) string {
+	names = slices.DeleteFunc(names, func(name string) bool { return name == noReceiver })
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	return " " + preposition + " " + Selection(slices.Compact(names))
+}
