@@ -138,7 +138,7 @@ func TestSkippedFlushRecordsItsEntry(t *testing.T) {
 }
 
 // Only the changes of the last period count, and lasting load delays a flush by a limited time.
-func TestManyRecordsSkipFlushes(t *testing.T) {
+func TestManyObjectsSkipFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newChunkRig(t, delayLevel, 0)
 		defer mustClose(t, r.Machine)
@@ -159,8 +159,21 @@ func TestManyRecordsSkipFlushes(t *testing.T) {
 				t.Fatalf("after entry %d the file contains entry %d, and knows entry %d", r.Applied(), r.Flushed(), known)
 			}
 		}
-		period(busyRecords, false)
+		changeObjects := func() {
+			var cmds []scheduler.Command
+			for i := range busyRecords {
+				submitted++
+				id := "t" + strconv.Itoa(submitted)
+				patch := scheduler.Delta{Put: []scheduler.Item{{Key: "n", Value: []byte(id)}}}
+				cmds = append(cmds, &scheduler.Submit{ID: id, Namespace: "o" + strconv.Itoa(i), Kind: scheduler.Patch, Body: patch.Encode()})
+			}
+			r.Apply(r.entry(cmds...))
+		}
+		period(busyRecords, true) // tasks alone
+		changeObjects()
+		period(1, false)
 		period(1, true)
+		changeObjects()
 		for range maxSkippedFlushes {
 			period(busyRecords, false)
 		}

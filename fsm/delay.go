@@ -11,14 +11,15 @@ import (
 
 // The records of chunks and of many objects have scattered keys, so each flush writes most of their pages again. Besides,
 // many input files are removed after a few seconds. The machine therefore skips periodic flushes while it is busy.
-// The log protects the changes meanwhile, and the limits of a generation still apply.
+// The log protects the changes meanwhile, and the limits of a generation still apply. Tasks alone delay nothing:
+// their keys are neighbours, so a later flush would only make a longer pause.
 //
 // A node notices that its log has lost its end because the state file knows a later entry. So in place of a
 // skipped flush, the machine writes the index of the last applied entry.
 const (
 	delayLevel        = 4   // feature level from which flushes are skipped; earlier releases ignore that index
 	busyChunks        = 8   // changes of chunks in one period from which its flush is skipped
-	busyRecords       = 500 // the same for newly changed records of any kind
+	busyRecords       = 500 // the same for newly changed records of any kind, if as many items await the flush
 	maxSkippedFlushes = 9   // in a row
 )
 
@@ -36,7 +37,8 @@ func (m *Machine) skipsFlush(d *flushDelay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	changed := m.overlay.Current
-	busy := changed.Chunks-d.chunks >= busyChunks || len(changed.Records)-d.records >= busyRecords
+	changesObjects := changed.Items >= busyRecords && len(changed.Records)-d.records >= busyRecords
+	busy := changed.Chunks-d.chunks >= busyChunks || changesObjects
 	*d = flushDelay{periods: d.periods + 1, chunks: changed.Chunks, records: len(changed.Records)}
 	return busy && d.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
 }

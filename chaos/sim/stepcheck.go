@@ -86,7 +86,8 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 		c.w.fail("replicas", "farm opens step %s at level %d", cmd.ID, c.state.Level)
 	}
 	x := c.steps[cmd.ID]
-	if x == nil || x.removed || (x.hasLeftNothing() && !cmd.Resume) {
+	isUnknown := x == nil || x.removed
+	if isUnknown || (x.hasLeftNothing() && !cmd.Resume) {
 		n := len(cmd.Group)
 		x = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
 			cells: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}

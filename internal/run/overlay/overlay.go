@@ -49,6 +49,7 @@ type Generation struct {
 	Records []Record // in the order of their first change
 	Bytes   int      // size of all keys and values ever put, an upper bound for the size of Records
 	Chunks  int      // number of changes of chunks
+	Items   int      // number of Records that are items of namespaces
 	// Heads has the first byte of each value from PutJoined. Its record has only the rest.
 	Heads map[string][]byte
 
@@ -132,6 +133,9 @@ func (g *Generation) Put(key string, value []byte) {
 	}
 	g.indexes[key] = int32(len(g.Records))
 	g.Records = append(g.Records, Record{key, value})
+	if strings.HasPrefix(key, "i/") {
+		g.Items++
+	}
 	if group := groupOf(key); group != "" {
 		g.groups[group] = append(g.groups[group], key)
 	}

@@ -7,7 +7,7 @@ import "farm/scheduler"
 // kill every node. So the leader gives each command a weight, and the log ends an entry at
 // logtypes.MaxEntryWeight. Each command still keeps its place in the order.
 //
-// The leader cannot foresee the further changes that a command causes, such as those of namespaces.
+// The leader cannot foresee a command's further changes, for example to namespaces.
 // The scheduler divides these into portions.
 
 // weigh returns the bytes of the state that a command stores again.
