@@ -51,7 +51,7 @@ func TestOnlyTheSameFolderOpens(t *testing.T) {
 		"a copy":          func(t *testing.T, h *api.Here) { must(t, os.CopyFS(h.Folder.Path, os.DirFS(move(t, h)))) },
 		"mark was remov":  func(_ *testing.T, h *api.Here) { Remove(h.Mark.Path) },
 		"only workers on": func(_ *testing.T, h *api.Here) { h.Host = "another machine" },
-		"no mark":         func(t *testing.T, h *api.Here) { must(t, os.WriteFile(h.Mark.Path, []byte("a\nprivate\nkey\n"), 0)) },
+		"not a mark":      func(t *testing.T, h *api.Here) { must(t, os.WriteFile(h.Mark.Path, []byte("a\nprivate\nkey\n"), 0)) },
 		"symbolic link": func(t *testing.T, h *api.Here) {
 			target := t.TempDir() + "/target"
 			must(t, os.Rename(h.Mark.Path, target), os.Symlink(target, h.Mark.Path))
