@@ -32,7 +32,7 @@ const (
 // step passes three stages, and each stage runs ahead of the next one:
 //
 //	submitAll  submits the task, and often gets the result with the answer (step_submit.go)
-//	collect    starts a reader, a goroutine that waits for the result if it is still missing
+//	collect    starts a reader, which waits for the result if it is still missing
 //	deliver    passes the result to the caller, and forgets it
 //
 // Suppose that the task in the first namespace is slow. The results of the others then pile up in
@@ -64,16 +64,34 @@ type step struct {
 // stepPart is the part of a step in one namespace.
 type stepPart struct {
 	namespace, id string
-	submitted     chan struct{} // closed when its submission has ended
+	reader        func()        // see startReader
+	handover      atomic.Bool   // startReader or endSubmission was called
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
 
-	// These fields need no lock. The submission uses them until it closes submitted, then the
-	// reader until it closes read, and then the goroutine that has called collect.
+	// These fields need no lock. The submission uses them first, then the reader until it closes
+	// read, and then the goroutine that has called collect.
 	outcome partOutcome
 	decided bool // info and err are its result, and not just the end of a context
 	info    *Info
 	err     error
+}
+
+// startReader lets a reader run after the submission. Most submissions wait for their result, so a
+// second goroutine would only wait for the first. Therefore the reader takes over the goroutine of
+// the submission, unless that has ended.
+func (p *stepPart) startReader(reader func()) {
+	p.reader = reader
+	if isSubmitted := p.handover.Swap(true); isSubmitted {
+		go reader()
+	}
+}
+
+// endSubmission runs the reader, if startReader has come first.
+func (p *stepPart) endSubmission() {
+	if hasReader := p.handover.Swap(true); hasReader {
+		p.reader()
+	}
 }
 
 // partOutcome is the client's knowledge of whether the step has changed a namespace. A user who is
@@ -99,7 +117,7 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 		}
 	}
 	for i, name := range v.names {
-		p := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i), submitted: make(chan struct{})}
+		p := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i)}
 		s.all = append(s.all, p)
 		if o.Resume != nil && !resumed[name] {
 			p.outcome = partChanged
@@ -121,7 +139,6 @@ func (s *step) run(ctx context.Context) {
 	defer stop(nil)
 	go s.submitAll(work, stop)
 	undelivered := s.collect(s.parts, func(p *stepPart) {
-		<-p.submitted
 		if !p.decided && p.err == nil {
 			info, err := s.c.Wait(work, p.id)
 			s.recordAnswer(work, p, info, err)
@@ -159,15 +176,15 @@ func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*
 		p.read = make(chan struct{})
 	}
 	go func() {
-		var readers errgroup.Group
-		readers.SetLimit(s.readers())
+		turns := make(chan struct{}, s.readers())
 		for _, p := range parts {
 			s.awaitCaller()
-			readers.Go(func() error {
+			turns <- struct{}{}
+			p.startReader(func() {
 				read(p)
 				s.hold(p.info.size())
 				close(p.read)
-				return nil
+				<-turns
 			})
 		}
 	}()

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"runtime"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -42,15 +42,31 @@ func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	for i, p := range s.parts {
 		turns <- struct{}{}
 		go func() {
-			endTurn := sync.OnceFunc(func() { <-turns })
+			growStack()
+			hasTurn := true
+			endTurn := func() {
+				if hasTurn {
+					hasTurn = false
+					<-turns
+				}
+			}
+			defer p.endSubmission()
 			defer endTurn()
-			defer close(p.submitted)
 			if info, err := s.submit(ctx, p, i < s.readers(), endTurn); info != nil || err != nil {
 				s.recordAnswer(ctx, p, info, err)
 				stopIfUnavailable(stop, err)
 			}
 		}()
 	}
+}
+
+// growStack gives a new goroutine the stack that a submission needs. Otherwise the runtime copies the
+// stack twice in the middle of deep calls, which takes a tenth of the client's time in an empty step.
+//
+//go:noinline
+func growStack() {
+	var frame [6 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // submit submits the task of a part. It returns the result, or nil and no error if a reader must
