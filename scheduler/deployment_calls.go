@@ -18,7 +18,10 @@ import (
 
 // callsMethod reports whether a task or submission with these fields runs a program in its namespace. o can be nil.
 func callsMethod(namespace, job string, o *TaskOptions) bool {
-	return o != nil && kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
+	if o == nil || o.Work == "" { // a cell or a handler
+		return false
+	}
+	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
 }
 
 func (c *Submit) callsMethod() bool     { return callsMethod(c.Namespace, c.Job, c.Options) }

@@ -67,7 +67,7 @@ type stepRecord struct {
 	expected    int            // parts with cellExpected
 	live, cells int            // live tasks, and the cells among them
 	admitted    int            // live tasks in the phase admitted
-	inWave      map[uint64]int // live tasks by their wave
+	inWave      map[uint64]int // live tasks of a loop by their wave
 	held        map[int]*heap.Heap[heldMessage]
 	counted     uint64 // its bytes in the account of memory
 	wakeIndex   heap.Position

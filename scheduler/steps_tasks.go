@@ -198,10 +198,12 @@ func (l *stepStore) count(t *TaskRecord, by int) {
 	if k.phase == admitted {
 		x.admitted += by
 	}
-	if k.wave == 0 && !k.inLoop {
+	switch {
+	case k.inLoop:
+		addToCount(x.inWave, k.wave, by)
+	case k.wave == 0:
 		addToCount(l.cellsIn, t.Namespace, by)
 	}
-	addToCount(x.inWave, k.wave, by)
 }
 
 func addToCount[K comparable](counts map[K]int, key K, by int) {
@@ -257,7 +259,7 @@ func (s *State) stepEvent(t *TaskRecord) {
 	if x == nil {
 		return
 	}
-	if t.isCell() && !x.isLoop() {
+	if len(x.held) > 0 && t.isCell() && !x.isLoop() {
 		x.gates = append(x.gates, x.positions[t.Namespace])
 	}
 	s.steps.changed(x, s.Clock)
