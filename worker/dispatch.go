@@ -31,12 +31,16 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 // equal.
 const smallNamespace = 64 << 10
 
+// loadsFast reports whether a namespace is small, or nil.
+func loadsFast(ns *attempts.CachedNamespace) bool { return ns == nil || ns.ItemBytes <= smallNamespace }
+
 // childRank states how well an idle child suits an attempt. The best rank comes first.
 type childRank int
 
 const (
 	holdsNamespace    childRank = iota // holds the namespace of the attempt
 	sameDeclarations                   // has the same declarations, and holds no namespace
+	freeSwitch                         // like fastSwitch, but its namespace runs too rarely to be worth keeping
 	fastSwitch                         // has the same declarations, and holds another namespace; both are small
 	unusedChild                        // has never run an attempt
 	freeForPrivate                     // holds no namespace, and that of the attempt is private
@@ -46,8 +50,8 @@ const (
 	noChild                            // is worse than the rank of every child
 )
 
-// chooseChild returns the idle child with the best rank, and among equals the one that was
-// unused for the longest time. It returns nil if all children are busy, or too large for the attempt.
+// chooseChild returns the idle child with the best rank. It returns nil if all children are busy, or
+// too large for the attempt.
 func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	var best *child
 	bestRank := noChild
@@ -60,7 +64,7 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 			c.namespace = nil // the worker has removed the namespace
 		}
 		rank := c.rank(a, hash)
-		better := rank < bestRank || rank == bestRank && c.lastUse < best.lastUse
+		better := rank < bestRank || rank == bestRank && c.precedes(best, rank)
 		if better && e.suits(c, a) {
 			best, bestRank = c, rank
 		}
@@ -68,16 +72,36 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	return best
 }
 
+// precedes decides between two children of one rank. Usually the one that was unused for longer gives
+// up what it holds. If neither would lose anything, the other one is faster, because the processor's
+// caches still have its memory.
+func (c *child) precedes(other *child, rank childRank) bool {
+	if rank == sameDeclarations || rank == freeSwitch {
+		return c.lastUse > other.lastUse
+	}
+	return c.lastUse < other.lastUse
+}
+
+// isRare reports whether more attempts have run since the last one of a namespace than the worker has
+// children. If a step visits 100 namespaces with 16 children, each child loses its namespace before
+// the next step. Using all 16 in turn would save no load, and each cell would start with cold caches.
+func (e *cellExecutor) isRare(ns *attempts.CachedNamespace) bool {
+	return ns.LastUse != 0 && e.lastUse-ns.LastUse > uint64(len(e.children))
+}
+
 // rank returns the rank of an idle child for an attempt. hash is the hash of the attempt's
 // declarations.
 func (c *child) rank(a *attempts.Attempt, hash uint64) childRank {
 	same := c.declarationsHash == hash && c.lastUse != 0
+	areSmall := loadsFast(c.namespace) && loadsFast(a.Namespace)
 	switch {
 	case a.Namespace != nil && c.namespace == a.Namespace:
 		return holdsNamespace
 	case same && c.namespace == nil:
 		return sameDeclarations
-	case same && c.namespace.ItemBytes <= smallNamespace && (a.Namespace == nil || a.Namespace.ItemBytes <= smallNamespace):
+	case same && areSmall && c.holdsRare:
+		return freeSwitch
+	case same && areSmall:
 		return fastSwitch
 	case c.lastUse == 0:
 		return unusedChild
@@ -169,7 +193,8 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 			other.namespace = nil
 		}
 	}
-	c.namespace = ns
+	c.namespace, c.holdsRare = ns, e.isRare(ns)
+	ns.LastUse = e.lastUse + 1 // as occupy will number the attempt
 	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
 }
 

@@ -52,3 +52,45 @@ func TestChooseChild(t *testing.T) {
 		t.Errorf("in a private namespace: %q, want %q", got, want)
 	}
 }
+
+// TestStepsOverChildren runs steps on a worker with 16 children. A group that fits stays loaded. A
+// larger one changes the child only for a namespace that another child holds.
+func TestStepsOverChildren(t *testing.T) {
+	const children = 16
+	e := &cellExecutor{}
+	for range children {
+		e.lastUse++
+		e.children = append(e.children, &child{process: &process{meter: &subprocess.Meter{}}, lastUse: e.lastUse})
+	}
+	var group []*attempts.CachedNamespace
+	for range 100 {
+		group = append(group, &attempts.CachedNamespace{Items: map[string][]byte{}})
+	}
+	step := func(size int) (loads, changes int) {
+		for _, ns := range group[:size] {
+			c := e.chooseChild(&attempts.Attempt{Namespace: ns})
+			if c.namespace != ns {
+				loads++
+			}
+			if c.lastUse != e.lastUse {
+				changes++
+			}
+			e.loadInto(&request{}, ns, c)
+			e.lastUse++
+			c.lastUse = e.lastUse
+		}
+		return loads, changes
+	}
+	for _, size := range []int{100, 2, 100, children, 40, 8} {
+		for range 3 {
+			step(size)
+		}
+		loads, changes := step(size)
+		if size <= children && loads > 0 {
+			t.Errorf("a step over %d namespaces loads %d again", size, loads)
+		}
+		if changes > children {
+			t.Errorf("a step over %d namespaces changes the child %d times", size, changes)
+		}
+	}
+}

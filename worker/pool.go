@@ -24,6 +24,7 @@ type child struct {
 	checking         bool // it is busy with a check of source
 	busy             bool
 	retired          bool
+	holdsRare        bool                      // see isRare
 	lastUse          uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
 	declarationsHash uint64                    // hash of the declarations that it loaded last
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none

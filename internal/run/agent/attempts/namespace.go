@@ -26,6 +26,7 @@ type CachedNamespace struct {
 	DeclarationsHash uint64  // the same for namespaces whose declarations are probably equal
 	Content          uint64  // identifies the current content among all contents of all namespaces
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
+	LastUse          uint64  // for an executor that numbers its attempts; 0 before the first one
 	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it after the removal. It can be nil.
 	OnRemove func(*CachedNamespace)
 
