@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"farm/tasks"
@@ -12,12 +13,16 @@ import (
 // The client runs as root, which has the caches of Go. The farm and its workers belong to the user.
 func testKMeans(u user) {
 	const rounds = 200
+	root, err := filepath.Abs("../..")
+	u.must(err)
+	driver := u.folder + "/kmeans"
+	u.run("go", "build", "-C", root, "-o", driver, "./examples/kmeans") // on a busy machine, this outlasts the wait below
 	addr, secret := u.dev(), u.folder+"/.farm/secret"
 	u.start(`exec farm worker --slurm "-J $JOB -c 1" --allocations 2 --allow programs --log-level warn`)
 	start := func() (wait func() string) {
 		var out strings.Builder
-		cmd := exec.CommandContext(u.Context(), "go", "run", "./examples/kmeans", "-points=1000", fmt.Sprint("-rounds=", rounds))
-		cmd.Dir, cmd.Stdout, cmd.Stderr = "../..", &out, os.Stderr
+		cmd := exec.CommandContext(u.Context(), driver, "-points=1000", fmt.Sprint("-rounds=", rounds))
+		cmd.Dir, cmd.Stdout, cmd.Stderr = root, &out, os.Stderr
 		cmd.Env = append(os.Environ(), "FARM_ADDR="+addr, "FARM_TOKEN_FILE="+secret)
 		u.must(cmd.Start())
 		return func() string {
