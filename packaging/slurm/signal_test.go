@@ -35,10 +35,17 @@ func testWarningSignal(u user) {
 	for i, c := range cases {
 		runs = append(runs, u.start(fmt.Sprintf(`options="-J $JOB -p spare -t 60 --signal=%s@900" script=./%s.sh name=%d; %s`, c.signal, c.script, i, c.line)))
 	}
+	var jobs []string
 	for i := range cases {
-		job := fmt.Sprintf("%s/%d.job", u.folder, i)
-		u.awaitText(job, "\n")
-		u.run("scontrol", "update", "job="+strings.TrimSpace(read(job)), "TimeLimit=14")
+		file := fmt.Sprintf("%s/%d.job", u.folder, i)
+		u.awaitText(file, "\n")
+		jobs = append(jobs, strings.TrimSpace(read(file)))
+	}
+	// While a later job waits, as on any busy cluster, scancel tries to signal each step twice.
+	waiting := u.run("sbatch", "--parsable", "--hold", "--wrap", "true")
+	defer u.run("scancel", waiting)
+	for _, job := range jobs {
+		u.run("scontrol", "update", "job="+job, "TimeLimit=14")
 	}
 	for i, c := range cases {
 		u.awaitText(runs[i].out, "tidied")

@@ -66,9 +66,22 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 	if len(steps) == 0 {
 		return err
 	}
-	args := append([]string{"--quiet", "--signal=" + strconv.Itoa(e.warning.Signal)}, steps...)
-	if out, err := exec.CommandContext(ctx, "scancel", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("scancel: %w: %.300s", err, out)
+	return signalSteps(ctx, e.warning.Signal, steps)
+}
+
+// signalSteps sends a signal once to each of some steps of one job.
+//
+// While a later job of the cluster is pending, scancel goes through its steps twice. The second signal
+// would interrupt a solver that is saving its state. So scancel must ask before each signal, and gets
+// permission only for its first pass.
+func signalSteps(ctx context.Context, number int, steps []string) error {
+	args := append([]string{"--quiet", "--interactive", "--signal=" + strconv.Itoa(number)}, steps...)
+	cmd := exec.CommandContext(ctx, "scancel", args...)
+	cmd.Stdin = strings.NewReader(strings.Repeat("y\n", len(steps)) + strings.Repeat("n\n", len(steps)))
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("scancel: %w: %.300s", err, stderr.String())
 	}
 	return nil
 }
