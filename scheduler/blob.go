@@ -24,7 +24,7 @@ func newBlobStore(rec Records) blobStore {
 }
 
 // upload stores a chunk. A worker never needs all that an uploader can have at once, so at this limit its oldest
-// chunks are those of attempts that have ended without a result. They make space. A report that still
+// chunks belong to attempts that have ended without a result, and upload drops them. A report that still
 // needs one of them gets the answer Missing.
 func (b *blobStore) upload(u *Upload, workers *workerList, now int64, level uint64) Result {
 	if u.inFile() {

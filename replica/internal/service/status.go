@@ -120,7 +120,7 @@ func setAside(s *scheduler.State, w *scheduler.Worker) (list []*api.SetAside) {
 }
 
 // usableDiskSpace returns the bytes that each node with a known disk can still store before it refuses new work.
-// Each node stores all data, so nodes with the same host share their space. Those of a local farm share their files too.
+// Each node stores all data, so nodes with the same host share their space. In a local farm, they share their files too.
 func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	host := func(x *api.NodeInfo) string {
 		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a disk of its own

@@ -92,7 +92,10 @@ func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
 // remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded apply before it.
 func (a *avoidance) remainsAfter(i int, heeded []Avoid, needs []string, w *Worker) bool {
 	rule := a.rules[i]
-	return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, a.requirement.Amounts) && (w.takes() || !rule.Impatient)
+	if rule.excludes(w) || w.excludedBy(heeded) {
+		return false
+	}
+	return w.suits(needs, a.requirement.Amounts) && (w.takes() || !rule.Impatient)
 }
 
 // heed decides which rules apply.

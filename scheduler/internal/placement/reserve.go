@@ -82,7 +82,10 @@ func (sub *subqueue) nextAsking() *bucket {
 
 // canAct reports whether a candidate of a subqueue with a requirement can start or reserve a worker.
 func (p *Placement) canAct(sub *subqueue) bool {
-	return sub.server != nil && !sub.reserves && !sub.queue.limiter.blocked && (p.firstWithCapacity(sub) != nil || p.toReserve(sub) != nil)
+	if sub.server == nil || sub.reserves || sub.queue.limiter.blocked {
+		return false
+	}
+	return p.firstWithCapacity(sub) != nil || p.toReserve(sub) != nil
 }
 
 // toReserve returns the worker that a subqueue would reserve, or nil.

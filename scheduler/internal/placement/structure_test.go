@@ -17,7 +17,8 @@ func checkBuckets(p *Placement, live []*Task) error {
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
 		inGroup := sub.requirement == nil && !sub.queue.limiter.blocked && !sub.heldByJob()
-		if (sub.requirement != nil && len(sub.ready) > 0 && !sub.heldByJob()) != slices.Contains(p.asking, sub) || !ordered(p.asking) {
+		asks := sub.requirement != nil && len(sub.ready) > 0 && !sub.heldByJob()
+		if asks != slices.Contains(p.asking, sub) || !ordered(p.asking) {
 			return fmt.Errorf("the subqueues with requests are incomplete or out of order at %q", sub.needs.needs)
 		}
 		open := b.key == nil || !b.key.limiter.blocked

@@ -175,7 +175,7 @@ func (x *execution) takeShared() (p *process) {
 	return p
 }
 
-// recordCost records the processor time of an exchange. That of a new process includes its start, so it tells nothing.
+// recordCost records the processor time of an exchange. It skips the first one of a process, which includes the start.
 func (x *execution) recordCost(cpu time.Duration) {
 	p := x.process
 	hasLoaded := x.method != nil && p.receiver.namespace == nil

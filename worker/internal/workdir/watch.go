@@ -54,7 +54,7 @@ func (d *Dir) exceeds(bytes int64) bool {
 }
 
 // Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
-// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. A *DiskFullError wraps that of a full disk.
+// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. For a full disk, a *DiskFullError wraps it.
 // Watch also passes on an error of Verify. hidden can be nil. It returns
 // the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
 // progress. Until then the caller must not use the Folder, except for Collect, Restore and CountHome.
