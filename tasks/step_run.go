@@ -65,7 +65,7 @@ type step struct {
 type stepPart struct {
 	namespace, id string
 	reader        func()        // see startReader
-	handover      atomic.Bool   // startReader or endSubmission was called
+	handover      atomic.Bool   // it has a submission, and neither startReader nor endSubmission was called
 	read          chan struct{} // closed when its reader has ended
 	mayBeLive     atomic.Bool   // a guess for hasLiveTask
 
@@ -79,17 +79,17 @@ type stepPart struct {
 
 // startReader lets a reader run after the submission. Most submissions wait for their result, so a
 // second goroutine would only wait for the first. Therefore the reader takes over the goroutine of
-// the submission, unless that has ended.
+// the submission, unless that has ended. A part of a loop has no submission.
 func (p *stepPart) startReader(reader func()) {
 	p.reader = reader
-	if isSubmitted := p.handover.Swap(true); isSubmitted {
+	if isSubmitting := p.handover.Swap(false); !isSubmitting {
 		go reader()
 	}
 }
 
 // endSubmission runs the reader, if startReader has come first.
 func (p *stepPart) endSubmission() {
-	if hasReader := p.handover.Swap(true); hasReader {
+	if hasReader := !p.handover.Swap(false); hasReader {
 		p.reader()
 	}
 }
@@ -137,6 +137,9 @@ func (s *step) run(ctx context.Context) {
 	s.progress(0, Messages{})
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	for _, p := range s.parts {
+		p.handover.Store(true)
+	}
 	go s.submitAll(work, stop)
 	undelivered := s.collect(s.parts, func(p *stepPart) {
 		if !p.decided && p.err == nil {
