@@ -78,8 +78,9 @@ func (d *dev) writeFile(t *testing.T, name, text string, mode os.FileMode, age t
 
 func continueProgram(t *testing.T, farm *dev, r released.Release, binary string) {
 	run := func(binary, input, line string) (string, error) {
-		cmd := farm.command(t, strings.Fields(strings.ReplaceAll(line, "ID", fmt.Sprint("level", r.Level)))...)
-		cmd.Path, cmd.Stdin = binary, strings.NewReader(input)
+		// The command compiles with the runtime of each release, which can take longer than commandTimeout.
+		cmd := farm.program(t, binary, strings.Fields(strings.ReplaceAll(line, "ID", fmt.Sprint("level", r.Level)))...)
+		cmd.Stdin = strings.NewReader(input)
 		out, err := cmd.Output()
 		return string(out), err
 	}
