@@ -3,6 +3,7 @@ package sim_test
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/chaos/sim"
 	"farm/internal/dev/mutate"
 )
 
@@ -151,21 +153,21 @@ var mutations = []mutation{
 		`w.reserved != nil`}}, []string{"book"}, "1"},
 	{"a task follows one with a requirement in its slot", false, []edit{{"scheduler/task_assign.go",
 		`before.Requirements() == nil && `,
-		``}}, []string{"book"}, "1"},
+		``}}, []string{"book"}, "16"},
 	{"a task gets a worker that ends too soon", false, []edit{{"scheduler/worker_offer.go",
 		`placement.Offer(o))`,
 		`placement.Offer{Amounts: o.Amounts})`}, {"scheduler/worker_list.go",
 		`placement.Offer(w.Offer))`,
-		`placement.Offer{Amounts: w.Offer.Amounts})`}}, []string{"lifetime"}, "1"},
+		`placement.Offer{Amounts: w.Offer.Amounts})`}}, []string{"lifetime"}, "18"},
 	{"a large requirement reserves no worker", false, []edit{{"scheduler/internal/placement/reserve.go",
 		`const maxReservations = 8`,
-		`const maxReservations = 0`}}, []string{"starve"}, "1"},
+		`const maxReservations = 0`}}, []string{"starve"}, "reserved-worker.txt"},
 	{"a large requirement reserves the worker that is empty last", false, []edit{{"scheduler/worker_offer.go",
 		`	busy.All = max(busy.All, end)`,
-		`	busy.All = min(busy.All, -end)`}}, []string{"starve", "replicas"}, "1"},
+		`	busy.All = min(busy.All, -end)`}}, []string{"starve"}, "reserved-worker.txt"},
 	{"the offer of a worker that registered at a lower level stays unknown", false, []edit{{"replica/leases/offer.go",
 		`	if o.Check() != nil || `,
-		`	if o.Check() == nil || `}}, []string{"live"}, "1"},
+		`	if o.Check() == nil || `}}, []string{"live"}, "offer-before-its-level.txt"},
 	{"a replaced attempt saves a checkpoint", false, []edit{{"scheduler/checkpoint.go",
 		`!t.LiveAttempt(a.Attempt).runsOn(a.Worker, a.Incarnation):`,
 		`t == nil:`}}, []string{"progress"}, "1"},
@@ -193,7 +195,7 @@ var mutations = []mutation{
 		s.change(n, t, &c.Delta)`}}, []string{"once"}, "1"},
 	{"tasks of a lost worker are enqueued in map order", true, []edit{{"scheduler/query.go",
 		`	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })`,
-		``}}, []string{"replicas", "once", "blame"}, "1"},
+		``}}, []string{"replicas", "once", "blame"}, "15"},
 	{"a waiting task loses an attempt with its worker", true, []edit{{"scheduler/worker.go",
 		`guess && taken[o] <= w.place.SlotsIn(o)`,
 		`taken[o] > 0`}}, []string{"blame"}, "1"},
@@ -227,7 +229,7 @@ var mutations = []mutation{
 	case low > Tolerance:`}}, []string{"live"}, "1"},
 	{"a schedule repeats a time after a correction of the calendar time", false, []edit{{"scheduler/schedule.go",
 		`c.Next > x.Last && s.Level >= Calendar`,
-		`s.Level >= Calendar`}, {"chaos/sim/calendar.go", `max(n.today(), x.Last)`, `n.today()`}}, []string{"tick"}, "1"},
+		`s.Level >= Calendar`}, {"chaos/sim/calendar.go", `max(n.today(), x.Last)`, `n.today()`}}, []string{"tick"}, "18"},
 	{"farm ignores deadlines", false, []edit{{"scheduler/step.go",
 		`	s.failOverdue()
 `,
@@ -296,7 +298,7 @@ func (p *position) applyClaim`,
 		`	return nil
 }
 
-func (p *position) applyClaim`}}, []string{"disk"}, "1"},
+func (p *position) applyClaim`}}, []string{"disk"}, "38"},
 	{"a worker does not learn of removed items", false, []edit{{"replica/leases/leases.go",
 		` && have >= n.Cleared`,
 		``}}, []string{"once"}, "10"},
@@ -317,7 +319,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		if false {`}}, []string{"stop"}, "1"},
 	{"a new leader does not void old attempts", false, []edit{{"replica/leases/leases.go",
 		`x.revoke(a.Task, a.Number, "")`,
-		`_ = a`}}, []string{"stop"}, "1"},
+		`_ = a`}}, []string{"stop"}, "16"},
 	{"an assigned attempt counts as started", false, []edit{{"replica/leases/leases.go",
 		`		delete(held, current)
 		x.assigned[t.ID] = t.Attempt`,
@@ -400,7 +402,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	l.changed(w)`}}, []string{"slots"}, "1"},
 	{"farm ignores the labels of workers", false, []edit{{"scheduler/internal/placement/worker.go",
 		`if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) {`,
-		`if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) && n[:min(len(n), 6)] != "label:" {`}}, []string{"labels"}, "1"},
+		`if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) && n[:min(len(n), 6)] != "label:" {`}}, []string{"labels"}, "16"},
 	{"a retried task keeps its number of failures", false, []edit{{"scheduler/task_retry.go",
 		`	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0`,
 		`	t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, false, nil, 0`}}, []string{"retry"}, "1"},
@@ -437,7 +439,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"the large result of a removed task is never deleted", false, []edit{{"scheduler/retention.go",
 		`	r.blobs.chunks.unpin(t.LargeResult)
 `,
-		``}}, []string{"chunks"}, "1"},
+		``}}, []string{"chunks"}, "15"},
 	{"a worker does not repeat its reports to a new leader", false, []edit{{"internal/run/agent/attempts/tracker.go",
 		`		a.sent = false`,
 		`		a.sent = a.sent && a.State == Reported`}}, []string{"live"}, "1"},
@@ -451,19 +453,19 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		``}}, []string{"blame", "live"}, "1"},
 	{"farm waits for no attempt", false, []edit{{"replica/leases/patience.go",
 		`wait, lease := min(age, limitOf(w)),`,
-		`wait, lease := min(age, 0),`}}, []string{"patience"}, "1"},
+		`wait, lease := min(age, 0),`}}, []string{"patience"}, "26"},
 	{"farm waits for young attempts", false, []edit{{"replica/leases/patience.go",
 		`wait, lease := min(age, limitOf(w)),`,
 		`wait, lease := min(age+time.Minute, limitOf(w)),`}}, []string{"patience"}, "1"},
 	{"farm waits beyond the limit of a worker", false, []edit{{"replica/leases/patience.go",
 		`wait, lease := min(age, limitOf(w)),`,
-		`wait, lease := age,`}}, []string{"patience"}, "1"},
+		`wait, lease := age,`}}, []string{"patience"}, "130"},
 	{"the wait for an attempt never ends", false, []edit{{"replica/leases/patience.go",
 		`time.Duration(a.Left)-waited`,
-		`time.Duration(a.Left)`}}, []string{"patience"}, "1"},
+		`time.Duration(a.Left)`}}, []string{"patience"}, "18"},
 	{"farm waits for a dead worker", false, []edit{{"replica/leases/patience.go",
 		`x != nil && x.hungUp && !x.hasHandlers ||`,
-		``}}, []string{"patience"}, "1"},
+		``}}, []string{"patience"}, "31"},
 	{"a new leader does not know the age of an attempt", false, []edit{{"replica/leases/patience.go",
 		`		v.recordTime()
 `,
@@ -476,7 +478,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`w.Drain`}}, []string{"patience"}, "long-task-outlives-nodes.txt"},
 	{"a cancellation waits for a silent worker", false, []edit{{"scheduler/task_attempt.go",
 		`t.State == Running && s.workers.get(t.Worker).Silent() {`,
-		`false {`}}, []string{"patience"}, "1"},
+		`false {`}}, []string{"patience"}, "51"},
 	{"the age of a task includes the tasks before it", false, []edit{{"scheduler/task_life.go",
 		`s.restartAge(n.tasks[1])`,
 		``}}, []string{"patience"}, "young-behind-long.txt"},
@@ -542,11 +544,11 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`len(b.byNamespace[name]) > 1 {`}}, []string{"wake"}, "1"},
 	{"a drop wakes no task", false, []edit{{"scheduler/task_carryout.go",
 		`	if n.Exists() {`,
-		`	if false {`}}, []string{"wake"}, "1"},
+		`	if false {`}}, []string{"wake"}, "128"},
 	{"a task wakes without a change", false, []edit{{"scheduler/task_carryout.go",
 		`	if c.Empty() {`,
 		`	if c.Empty() {
-		s.blocked.markChanged(n.Name)`}}, []string{"wake"}, "1"},
+		s.blocked.markChanged(n.Name)`}}, []string{"wake"}, "14"},
 	{"a transaction leaves its lines when it starts", false, []edit{{"scheduler/task_assign.go",
 		`			s.assign(t, w.Owner.(*Worker), false)`,
 		`			s.assign(t, w.Owner.(*Worker), false)
@@ -567,25 +569,25 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		``}}, []string{"serial"}, "1"},
 	{"a series passes a transaction that runs again", false, []edit{{"scheduler/transaction_series.go",
 		`len(series) > 1 && series[len(series)-1] != t;`,
-		`false;`}}, []string{"line", "order", "slots"}, "1"},
+		`false;`}}, []string{"line", "order", "slots"}, "114"},
 	{"a series passes a task that waits", false, []edit{{"scheduler/transaction_series.go",
 		` || len(b.byNamespace[n.Name]) > 0`,
-		``}}, []string{"series"}, "1"},
+		``}}, []string{"series"}, "21"},
 	{"a worker that knows no series gets one", false, []edit{{"scheduler/transaction_series.go",
 		`(w.Node != "" ||`,
-		`(true ||`}}, []string{"series"}, "1"},
+		`(true ||`}}, []string{"series"}, "59"},
 	{"a worker passes removed items on in a series", false, []edit{{"internal/run/agent/attempts/series.go",
 		`replaced[key] = true`,
 		`replaced[key] = false`}}, []string{"serial"}, "1"},
 	{"a restart gives each transaction of a series a slot", false, []edit{{"scheduler/state.go",
 		`shared = first != nil && first.State == Running`,
-		`_ = first`}}, []string{"replicas", "disk"}, "1"},
+		`_ = first`}}, []string{"replicas", "disk"}, "15"},
 	{"a transaction in a series does not get its checkpoint", false, []edit{{"scheduler/checkpoint.go",
 		`s.namespaces.completeBasis(t, a.Basis)`,
-		`a.Basis`}}, []string{"progress"}, "1"},
+		`a.Basis`}}, []string{"progress"}, "checkpoint-in-a-series.txt"},
 	{"a restart wakes blocked tasks", false, []edit{{"scheduler/transaction.go",
 		`uint64(x.Conflicts)), x.Blocked)`,
-		`uint64(x.Conflicts)), false)`}}, []string{"replicas", "disk"}, "1"},
+		`uint64(x.Conflicts)), false)`}}, []string{"replicas", "disk"}, "77"},
 	{"objects: a running call commits with the old version", false, []edit{{"scheduler/deployment_calls.go",
 		`case t.State != Running:`,
 		`case t.State != Running, d == nil || d.pool == t.deployedPool():`}}, []string{"version"}, objectSeeds + "1"},
@@ -643,7 +645,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`case false:`}}, []string{"timer"}, objectSeeds + "1"},
 	{"objects: a removal leaves named timers and replies", false, []edit{{"scheduler/namespace_timers.go",
 		`s.endTies(n.Name, t)`,
-		``}}, []string{"timer"}, objectSeeds + "1"},
+		``}}, []string{"timer", "unseen"}, objectSeeds + "1"},
 	{"objects: a retry brings back a timer that a removal has cancelled", false, []edit{{"scheduler/namespace_timers.go",
 		`s.ties().clear(n.Name)`,
 		``}}, []string{"timer"}, objectSeeds + "1"},
@@ -679,7 +681,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		``}}, []string{"reply"}, objectSeeds + "1"},
 	{"objects: a selection revives a removed object", false, []edit{{"scheduler/task_retry.go",
 		`s.outlastsObject(t):`,
-		`false:`}}, []string{"timer"}, objectSeeds + "1"},
+		`false:`}}, []string{"timer"}, objectSeeds + "17"},
 	{"objects: a selection retries a final answer", false, []edit{{"scheduler/task_retry.go",
 		`c.Selected && t.answerIsFinal()`,
 		`false`}}, []string{"answer"}, objectSeeds + "1"},
@@ -703,7 +705,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		``}}, []string{"unseen"}, objectSeeds + "1"},
 	{"objects: farm advises cancelling timers that lack a worker", false, []edit{{"internal/work/trouble/work.go",
 		`case g.Timers > 0:`,
-		`case false:`}}, []string{"advice"}, objectSeeds + "1"},
+		`case false:`}}, []string{"advice"}, objectSeeds + "65"},
 	{"objects: a restart forgets the running tasks that callers have pulled", false, []edit{{"scheduler/state.go",
 		`s.updatePulled(s.namespaces.get(t.Namespace))`,
 		``}}, []string{"replicas"}, "pulled-task-restarts.txt"},
@@ -777,7 +779,32 @@ func TestMutations(t *testing.T) {
 			if first := strings.SplitN(out, "\n", 3); len(first) > 1 && m.begin != "" {
 				t.Log(first[1])
 			}
+			m.checkWithoutFault(t, out)
 		})
+	}
+}
+
+// checkWithoutFault repeats the failed history with the real code. A history that fails there too says
+// nothing about the mutation. TestTranscripts does the same for transcripts.
+func (m *mutation) checkWithoutFault(t *testing.T, out string) {
+	t.Helper()
+	if strings.HasSuffix(m.begin, ".txt") {
+		return
+	}
+	var failedSeed uint64
+	_, verdict, _ := strings.Cut(out, "the history of seed ")
+	if _, err := fmt.Sscan(verdict, &failedSeed); err != nil {
+		t.Fatalf("the output names no seed: %v\n%s", err, out)
+	}
+	draw := sim.Draw
+	switch {
+	case strings.HasPrefix(m.begin, objectSeeds):
+		draw = sim.DrawObjects
+	case strings.HasPrefix(m.begin, stepSeeds):
+		draw = sim.DrawSteps
+	}
+	if err := sim.Run(draw(failedSeed), false).Err; err != nil {
+		t.Errorf("the history of seed %d also fails without the mutation: %v", failedSeed, err)
 	}
 }
 

@@ -152,12 +152,13 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 		}
 		return len(large.Options.Requires.Counted) == 0 || len(c.tasks[t.ID].requires.Counted) > 0
 	}
-	refilled := map[string]bool{}
+	refilled, isNew := map[string]bool{}, map[string]bool{}
 	for _, e := range effects {
-		if e.Kind == scheduler.Assigned && e.Task.Order < large.Order {
+		if e.Kind == scheduler.Assigned && startsBefore(e.Task, large) {
 			return
 		} else if e.Kind == scheduler.Assigned && hinders(e.Task) {
 			refilled[e.Worker] = true
+			isNew[e.Task.ID] = true
 		}
 	}
 	if len(refilled) == 0 {
@@ -170,7 +171,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 		}
 		empty := int64(0)
 		for _, t := range c.state.Assigned(w.ID) {
-			if hinders(t) {
+			if hinders(t) && !isNew[t.ID] { // with its new task, any worker looks like the one that is empty last
 				empty = max(empty, t.Began()+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
 			}
 		}
@@ -185,6 +186,14 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	if first < math.MaxInt64 {
 		c.w.stats.Passed++
 	}
+}
+
+// startsBefore compares two waiting tasks. No plan states a priority, but a full farm raises that of subtasks.
+func startsBefore(t, other *scheduler.TaskRecord) bool {
+	if t.Priority != other.Priority {
+		return t.Priority > other.Priority
+	}
+	return t.Order < other.Order
 }
 
 // oldestWithRequirement returns the oldest queued task with requirements, if only capacity keeps it from starting, now and
@@ -202,7 +211,7 @@ func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 		if t.Namespace == "" && !t.IsTransaction() && t.NotBefore <= c.clock && t.Awaits() == nil && k.key == "" && !q.paused && q.most == 0 && q.every.Count == 0 && c.jobLimit(k) == 0 {
 			k.waitingAfter = t.Attempt + 1
 		}
-		if oldest == nil || t.Order < oldest.Order {
+		if oldest == nil || startsBefore(t, oldest) {
 			oldest, waited = t, before > 0 && before == k.waitingAfter
 		}
 	}
@@ -210,7 +219,7 @@ func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 		return nil
 	}
 	for _, k := range c.tasks { // the order does not matter
-		if k.key != "" && k.final == 0 && k.current == nil && c.state.Task(k.id).Order < oldest.Order {
+		if k.key != "" && k.final == 0 && k.current == nil && startsBefore(c.state.Task(k.id), oldest) {
 			return nil
 		}
 	}
