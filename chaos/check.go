@@ -232,7 +232,7 @@ func (x *run) checkValues(ctx context.Context, cl *tasks.Client, ops []*Op, ends
 		i := ends[o.Task]
 		done := i != nil && i.State == tasks.Succeeded
 		switch o.Kind {
-		case opAdd, opLong, opDelayed, opTwice, opText, opFail, opTimeout, opKill, opNext:
+		case opAdd, opLong, opDelayed, opTwice, opText, opFail, opTimeout, opKill, opNext, opBig:
 			adds[o.Namespace] += 0
 			if done {
 				adds[o.Namespace]++

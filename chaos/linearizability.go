@@ -15,33 +15,41 @@ import (
 // linearLimit is the maximum duration of the check for one namespace.
 const linearLimit = 2 * time.Minute
 
-// counterModel describes a namespace with one variable, which is a number.
+// counterState is a namespace with a number, and perhaps a large string of equal letters.
+type counterState struct{ number, letter int }
+
+// counterModel describes the calls on a counterState. A write of the string also counts, so that its
+// answer gives its position. Such writes are slow, and the search could not try all orders of a dozen.
 var counterModel = porcupine.Model{
-	Init: func() any { return 0 },
+	Init: func() any { return counterState{} },
 	Step: func(state, input, output any) (bool, any) {
-		s, in, out := state.(int), input.(Op), output.(int)
+		s, in, out := state.(counterState), input.(Op), output.(int)
 		switch in.Kind {
-		case opRead, opGet, opBigGet, opPeek:
-			return out == s, s
+		case opRead, opGet, opPeek:
+		case opBigGet:
+			return out == s.letter, s
 		case opSet:
-			return true, in.Arg
+			s.number = in.Arg
+			return true, s
 		case opBig:
-			return true, in.Arg
+			s.letter = in.Arg
+			s.number++
 		case opSwap:
-			if s == in.Expected {
-				s = in.Arg
+			if s.number == in.Expected {
+				s.number = in.Arg
 			}
-			return out == s, s
 		default:
-			return out == s+1, s + 1
+			s.number++
 		}
+		return out == s.number, s
 	},
-	Equal: func(a, b any) bool { return a.(int) == b.(int) },
 	DescribeOperation: func(input, output any) string {
 		in := input.(Op)
 		switch in.Kind {
-		case opSet, opBig:
+		case opSet:
 			return fmt.Sprintf("%s %d", in.Kind, in.Arg)
+		case opBig:
+			return fmt.Sprintf("%s %d: %d", in.Kind, in.Arg, output)
 		case opSwap:
 			return fmt.Sprintf("swap %d for %d: %d", in.Expected, in.Arg, output)
 		}

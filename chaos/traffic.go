@@ -33,7 +33,7 @@ const (
 	opFail    = "fail"    // n++, then panic
 	opTimeout = "timeout" // n++, then loop forever
 	opKill    = "kill"    // n++, then kill the process that runs the task
-	opBig     = "big"     // set s to a string of bigBytes equal letters
+	opBig     = "big"     // set s to a string of bigBytes equal letters, and count that in n
 	opBigGet  = "big-get" // read s
 	opAgain   = "again"   // ask again for the result of a finished task
 	opText    = "text"    // n++, and print text in several encodings
@@ -259,7 +259,7 @@ func seriesOf(kind string, r *rand.Rand) (string, map[string]any) {
 	case opSet, opGet, opSwap:
 		return fmt.Sprintf("word-%d", r.IntN(wordNamespaces)), map[string]any{"r": 0}
 	case opBig, opBigGet:
-		return "big-0", map[string]any{"s": ""}
+		return "big-0", map[string]any{"s": "", "n": 0}
 	case opAppend, opAgain, opHandler, opQueued, opUnique, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull,
 		opArm, opDisarm, opSleep, opDecline, opAsk, opClose:
 		return "", nil
@@ -291,7 +291,7 @@ func cellSource(o *Op) string {
 	case opKill:
 		return "import \"time\"\nn++\ngo func() { panic(\"boom\") }()\ntime.Sleep(5 * time.Second)"
 	case opBig:
-		return fmt.Sprintf("import \"strings\"\nif s != \"\" && strings.Count(s, s[:1]) != %d {\n\tpanic(\"torn\")\n}\ns = strings.Repeat(%q, %d)\nlen(s)", bigBytes, letter(o.Arg), bigBytes)
+		return fmt.Sprintf("import \"strings\"\nif s != \"\" && strings.Count(s, s[:1]) != %d {\n\tpanic(\"torn\")\n}\ns = strings.Repeat(%q, %d)\nn++\nn", bigBytes, letter(o.Arg), bigBytes)
 	}
 	return "n++\nn"
 }
