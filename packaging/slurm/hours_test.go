@@ -25,9 +25,28 @@ func testOutage(u user) {
 	}
 }
 
+// lateWorkers makes Slurm slow: each worker but the first starts when farm cancels an allocation,
+// and a cancellation takes longer than the pause before a retry.
+const lateWorkers = `mkdir slow
+cat >slow/srun <<'END'
+#!/bin/sh
+slow=$(dirname $0) job=$(echo "$@" | grep -o 'jobid=[0-9]*')
+ln -s $job $slow/first 2>/dev/null
+until [ $(readlink $slow/first) = $job -o -e $slow/cancels ]; do touch $slow/waits; sleep 1; done
+exec /usr/bin/srun "$@"
+END
+cat >slow/scancel <<'END'
+#!/bin/sh
+mkdir $(dirname $0)/cancels 2>/dev/null && sleep 8
+exec /usr/bin/scancel "$@"
+END
+chmod +x slow/*`
+
 // Slurm puts all allocations on the machine "sick", which has capacity for them.
 func testOnlyBrokenMachine(u user) {
-	got := u.sh(`farm run --slurm "-J $JOB -p pair -c 2" --retries 1 --backoff 0 --grid n=1..12 -- sh -c '[ $(uname -n) = well ] && echo $0' {n}`)
+	u.sh(lateWorkers)
+	got := u.sh(`PATH=$PWD/slow:$PATH farm run --slurm "-J $JOB -p pair -c 2" --retries 1 --backoff 0 --here --grid n=1..12 -- \
+		sh -c 'until [ -e slow/waits ]; do sleep 1; done; [ $(uname -n) = well ] && echo $0' {n}`)
 	if want := u.sh("seq 12"); got != want {
 		u.Errorf("the output is %q", got)
 	}

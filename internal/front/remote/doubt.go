@@ -83,8 +83,21 @@ func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
 		x.endDoubt(ctx, state)
 		return
 	}
-	for _, a := range x.allocationsOn(node) {
+	// The retries wait only a few seconds, so all workers must drain before a command of Slurm delays this goroutine.
+	allocations := x.allocationsOn(node)
+	for _, a := range allocations {
+		x.drainWorker(ctx, a)
+	}
+	for _, a := range allocations {
 		x.retire(ctx, a)
+	}
+}
+
+// drainWorker keeps new attempts from the worker of an allocation, if the farm knows that worker.
+func (x *allocator) drainWorker(ctx context.Context, a *allocation) {
+	if !a.drained {
+		_, err := x.farm.DrainWorker(ctx, a.worker(), false)
+		a.drained = err == nil
 	}
 }
 
@@ -94,10 +107,7 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 		x.dismiss(ctx, a)
 		return
 	}
-	if !a.drained {
-		_, err := x.farm.DrainWorker(ctx, a.worker(), false)
-		a.drained = err == nil
-	}
+	x.drainWorker(ctx, a)
 	running, err := x.farm.List(ctx, tasks.Filter{State: tasks.Running, Worker: a.worker(), Limit: 1})
 	if a.drained && err == nil && len(running) == 0 {
 		x.dismiss(ctx, a)

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"net"
 	"os/exec"
 	"slices"
 	"sync"
@@ -211,7 +212,7 @@ func (h *host) session() (last tunnel.Event, err error) {
 	if err := l.attach(); err != nil {
 		return last, err
 	}
-	client, err := tunnel.Connect(l, h.hello, h.nodes.dial)
+	client, err := tunnel.Connect(l, h.hello, h.dial)
 	if err != nil {
 		return last, l.explain()
 	}
@@ -230,6 +231,22 @@ func (h *host) session() (last tunnel.Event, err error) {
 		}
 		h.follow(e)
 	}
+}
+
+// isBarred reports whether the worker is still starting on a doubted machine. It gets no connection,
+// because it could use up the retries before Slurm has cancelled its allocation.
+func (h *host) isBarred() bool {
+	isStarting := h.allocation != nil && !h.allocation.ready.Load()
+	_, isShunned := h.shunned.Load(h.name)
+	return isStarting && isShunned
+}
+
+// dial is the tunnel.Dialer of the worker.
+func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if h.isBarred() {
+		return nil, errDoubted
+	}
+	return h.nodes.dial(ctx, addr)
 }
 
 // follow handles an event that is not the last one.
@@ -260,7 +277,9 @@ func (h *host) follow(e tunnel.Event) {
 		h.ready(h.name, e.Text)
 		h.settle()
 	default:
-		h.notify(noticeOf(h.name, e.Text))
+		if !h.isBarred() { // it would complain about its connection
+			h.notify(noticeOf(h.name, e.Text))
+		}
 	}
 }
 
