@@ -79,7 +79,7 @@ var mutations = append([]mutation{
 		edits: []edit{{"replica/leases/leases.go", "		if !held[current] {\n			x.assign(s, t)\n", "		if !held[current] {\n"}},
 	},
 	{
-		name: "map-order", what: "placement depends on the order of a Go map", promise: "one state", scenario: "nodes",
+		name: "map-order", what: "placement depends on the order of a Go map", promise: "one state", scenario: "zombies",
 		edits: []edit{{"scheduler/internal/placement/placement.go", "	best := g.freest()\n", "	best := g.freest()\n	any := map[string]*Worker{}\n	for _, w := range g.workers {\n		any[w.ID] = w\n	}\n	for _, w := range any {\n		if w.hasCapacity() && w.freeSlots() == best.freeSlots() {\n			best = w\n		}\n	}\n"}},
 	},
 	{
