@@ -22,6 +22,7 @@ type allocation struct {
 	withdraw  context.CancelFunc
 	ready     atomic.Bool // its worker has connected
 	overdue   atomic.Bool // its worker was not ready in time
+	unwanted  atomic.Bool // see host.isBarred
 
 	// Only the allocator uses these fields.
 	joined    bool      // the farm lists its worker

@@ -128,6 +128,11 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	avoided := x.policy.Avoided(time.Now())
 	x.broken = slices.DeleteFunc(x.broken, func(node string) bool { return !slices.Contains(avoided, node) })
+	for _, node := range x.broken { // before Slurm can delay this goroutine
+		for _, a := range x.allocationsOn(node) {
+			a.unwanted.Store(true)
+		}
+	}
 	for _, a := range x.live {
 		switch {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):

@@ -83,9 +83,14 @@ func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
 		x.endDoubt(ctx, state)
 		return
 	}
-	// The retries wait only a few seconds, so all workers must drain before a command of Slurm delays this goroutine.
-	allocations := x.allocationsOn(node)
+	x.retireAll(ctx, x.allocationsOn(node))
+}
+
+// retireAll first keeps new attempts from all the allocations, because retries wait only a few
+// seconds, and a single command of Slurm can take longer.
+func (x *allocator) retireAll(ctx context.Context, allocations []*allocation) {
 	for _, a := range allocations {
+		a.unwanted.Store(true)
 		x.drainWorker(ctx, a)
 	}
 	for _, a := range allocations {
@@ -118,6 +123,7 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 func (x *allocator) endDoubt(ctx context.Context, state *failingJob) {
 	node := state.doubted
 	for _, a := range x.allocationsOn(node) {
+		a.unwanted.Store(false)
 		if !a.drained {
 			continue
 		}

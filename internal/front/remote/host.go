@@ -233,12 +233,11 @@ func (h *host) session() (last tunnel.Event, err error) {
 	}
 }
 
-// isBarred reports whether the worker is still starting on a doubted machine. It gets no connection,
-// because it could use up the retries before Slurm has cancelled its allocation.
+// isBarred reports whether the worker is still starting on a broken or doubted machine. It gets no
+// connection, because it could use up the retries before Slurm has cancelled its allocation.
 func (h *host) isBarred() bool {
-	isStarting := h.allocation != nil && !h.allocation.ready.Load()
-	_, isShunned := h.shunned.Load(h.name)
-	return isStarting && isShunned
+	a := h.allocation
+	return a != nil && a.unwanted.Load() && !a.ready.Load()
 }
 
 // dial is the tunnel.Dialer of the worker.
@@ -285,7 +284,9 @@ func (h *host) follow(e tunnel.Event) {
 
 // tellOverdue ends the wait for a worker that is not ready. The worker can still join later, unless it uses up an allocation.
 func (h *host) tellOverdue() {
-	h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)
+	if !h.isBarred() {
+		h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)
+	}
 	h.settle()
 	if h.allocation != nil {
 		h.allocation.overdue.Store(true)

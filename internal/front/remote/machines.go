@@ -30,6 +30,7 @@ func (x *allocator) judgeMachines() {
 		}
 	}
 	avoided := x.policy.Avoided(time.Now())
+	var unwanted []*allocation
 	for key := range x.shunned.Range {
 		node, _ := key.(string)
 		if !slices.Contains(avoided, node) {
@@ -38,10 +39,11 @@ func (x *allocator) judgeMachines() {
 		}
 		for _, a := range x.allocationsOn(node) {
 			if !a.counted { // its worker could take a retry
-				x.retire(ctx, a)
+				unwanted = append(unwanted, a)
 			}
 		}
 	}
+	x.retireAll(ctx, unwanted)
 }
 
 // recordFailure avoids a machine on which an attempt has failed, unless the input is the more likely cause.
