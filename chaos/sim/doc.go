@@ -53,7 +53,8 @@
 //	held      a paused queue stops no namespace through a place that its task has reserved after a conflict
 //	series    a worker gets a transaction in advance only if it knows series, behind one with
 //	          the same namespaces, and while no task waits for a change of these
-//	starve    a transaction that has a place in all of its namespaces has no conflict
+//	starve    a transaction that has a place in all of its namespaces has no conflict, and no
+//	          later task takes the worker that a large requirement would get first
 //	wake      a task is blocked exactly until one of its namespaces changes
 //	fence     farm accepts reports only from the current attempt, based on the committed
 //	          version of the namespace

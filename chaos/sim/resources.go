@@ -152,13 +152,12 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 		}
 		return len(large.Options.Requires.Counted) == 0 || len(c.tasks[t.ID].requires.Counted) > 0
 	}
-	refilled, isNew := map[string]bool{}, map[string]bool{}
+	refilled := map[string][]string{} // the new tasks of each worker
 	for _, e := range effects {
 		if e.Kind == scheduler.Assigned && startsBefore(e.Task, large) {
 			return
 		} else if e.Kind == scheduler.Assigned && hinders(e.Task) {
-			refilled[e.Worker] = true
-			isNew[e.Task.ID] = true
+			refilled[e.Worker] = append(refilled[e.Worker], e.Task.ID)
 		}
 	}
 	if len(refilled) == 0 {
@@ -171,12 +170,13 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 		}
 		empty := int64(0)
 		for _, t := range c.state.Assigned(w.ID) {
-			if hinders(t) && !isNew[t.ID] { // with its new task, any worker looks like the one that is empty last
+			// With its new task, any worker would look like the one that is empty last.
+			if hinders(t) && !slices.Contains(refilled[w.ID], t.ID) {
 				empty = max(empty, t.Began()+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
 			}
 		}
 		first = min(first, empty)
-		if !refilled[w.ID] {
+		if refilled[w.ID] == nil {
 			firstSpared = min(firstSpared, empty)
 		}
 	}
@@ -188,7 +188,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 }
 
-// startsBefore compares two waiting tasks. No plan states a priority, but a full farm raises that of subtasks.
+// startsBefore compares two waiting tasks. No plan states a priority, but farm raises some, as for subtasks in a full farm.
 func startsBefore(t, other *scheduler.TaskRecord) bool {
 	if t.Priority != other.Priority {
 		return t.Priority > other.Priority
@@ -196,8 +196,8 @@ func startsBefore(t, other *scheduler.TaskRecord) bool {
 	return t.Order < other.Order
 }
 
-// oldestWithRequirement returns the oldest queued task with requirements, if only capacity keeps it from starting, now and
-// after the previous step. Otherwise it returns nil, also if keys may take turns before it.
+// oldestWithRequirement returns the oldest queued task with requirements and the highest priority, if only capacity keeps it
+// from starting, now and after the previous step. Otherwise it returns nil, also if keys may take turns before it.
 func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 	var oldest *scheduler.TaskRecord
 	waited := false
