@@ -64,7 +64,8 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 			c.namespace = nil // the worker has removed the namespace
 		}
 		rank := c.rank(a, hash)
-		better := rank < bestRank || rank == bestRank && c.precedes(best, rank)
+		winsTie := rank == bestRank && c.precedes(best, rank)
+		better := rank < bestRank || winsTie
 		if better && e.suits(c, a) {
 			best, bestRank = c, rank
 		}
