@@ -16,15 +16,17 @@ import (
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
-	"farm/worker/internal/program/testdata/reads"
 )
 
 var shelves = builder("reads", "reads")
 
+// sight is a copy of the type Sight in testdata/reads. If the module is renamed, only farm can build that package.
+type sight struct{ N, Size, First, Looks, Process int }
+
 // shelfSizes give an object in the log, a small one in chunks, and a large one.
 var shelfSizes = []int{8, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes}
 
-func (d deployed) put(name string, size int) (s reads.Sight) {
+func (d deployed) put(name string, size int) (s sight) {
 	d.Helper()
 	info := d.finish(d.task(name, "Shelf.Put", size))
 	d.must(info.Err())
@@ -32,7 +34,7 @@ func (d deployed) put(name string, size int) (s reads.Sight) {
 	return s
 }
 
-func (d deployed) tryLook(name string) (s reads.Sight, err error) {
+func (d deployed) tryLook(name string) (s sight, err error) {
 	t := d.task(name, "Shelf.Look")
 	t.Timeout = taskopts.MaxReadTimeout
 	info, err := d.ReadObject(d.Context(), t)
@@ -43,7 +45,7 @@ func (d deployed) tryLook(name string) (s reads.Sight, err error) {
 }
 
 // look reads an object that has had n calls of Put.
-func (d deployed) look(name string, n int) reads.Sight {
+func (d deployed) look(name string, n int) sight {
 	d.Helper()
 	s, err := d.tryLook(name)
 	d.must(err)
