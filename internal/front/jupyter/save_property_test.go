@@ -40,7 +40,7 @@ type savedKind struct {
 	zero   string   // the cell for the first value, which is zero, if a table needs one
 	texts  []string // cells that stand for values whose private fields a display can show
 	named  bool     // a message can name the column
-	onlyVM bool
+	onlyVM bool     // the JSON comes from a method, which only a cell can call
 }
 
 var savedKinds = []savedKind{
@@ -78,6 +78,7 @@ type savedColumn struct {
 	savedKind
 	name, option string
 	chosen       []int // for each row, the position of its value
+	mayLoseZero  bool  // a message can say that an omitted zero is missing
 }
 
 const savedRowCount = 3
@@ -104,6 +105,12 @@ func generateSaved(random *rand.Rand, engine, rowType string) (source string, co
 	form := [][2]string{{rowType, ""}, {"*" + rowType, "&"}, {"any", ""}}[random.IntN(3)]
 	for i := range rows {
 		rows[i] = form[1] + rowType + "{" + rows[i] + "}"
+	}
+	// The JSON of a cell lacks the zeros, and the type []any does not say which they are.
+	needsCell := slices.ContainsFunc(columns, func(c savedColumn) bool { return c.onlyVM })
+	for i, c := range columns {
+		omitsZero := c.option != "" && c.zero != "" && slices.Contains(c.chosen, 0)
+		columns[i].mayLoseZero = omitsZero && needsCell && form[0] == "any"
 	}
 	return fmt.Sprintf("type %s struct{\n%s\n}\nrows := []%s{\n%s,\n}", rowType, strings.Join(fields, "\n"), form[0], strings.Join(rows, ",\n")), columns
 }
@@ -161,7 +168,7 @@ func savedFaults(columns []savedColumn, shown []map[string]json.RawMessage, file
 	}
 	for _, c := range columns {
 		if strings.Contains(losses, c.name) {
-			if !c.named {
+			if !c.named && !c.mayLoseZero {
 				faults = append(faults, "a message names "+c.name)
 			}
 			continue
