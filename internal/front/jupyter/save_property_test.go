@@ -160,15 +160,21 @@ func savedFaults(columns []savedColumn, shown []map[string]json.RawMessage, file
 	if len(file) != savedRowCount+1 || len(shown) != savedRowCount {
 		return []string{"rows are missing"}
 	}
-	var losses string
+	var losses, lostZeros string
 	for note := range strings.Lines(said) {
-		if !strings.Contains(note, "farm wrote the zeros") {
+		if strings.Contains(note, "are empty where omitempty") {
+			lostZeros += note
+		} else if !strings.Contains(note, "farm wrote the zeros") {
 			losses += note
 		}
 	}
 	for _, c := range columns {
-		if strings.Contains(losses, c.name) {
-			if !c.named && !c.mayLoseZero {
+		lostZero := strings.Contains(lostZeros, c.name)
+		if lostZero && c.mayLoseZero {
+			c.zero, lostZero = "", false
+		}
+		if lostZero || strings.Contains(losses, c.name) {
+			if !c.named {
 				faults = append(faults, "a message names "+c.name)
 			}
 			continue
