@@ -265,7 +265,7 @@ func testFleets(c cluster) {
 		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
 		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "sharing": testSharing, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
 		"own": testOwnLikeSbatch, "own-life": testOwnAcrossCommands, "own-map": testOwnMap, "own-sick": testOwnOnBrokenMachine, "worker-sick": testWorkerOnBrokenMachine,
-		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill,
+		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill, "queued-sick": testQueuedForBrokenMachine,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

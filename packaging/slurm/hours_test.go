@@ -124,6 +124,37 @@ func testWorkerOnBrokenMachine(u user) {
 	u.awaitText(p.errs, "sick3: job night")
 }
 
+// Each machine has capacity for one allocation. Two more wait in the queue from before the exclusion, so they get the
+// broken machine when farm releases it.
+func testQueuedForBrokenMachine(u user) {
+	u.dev()
+	p := u.start(`exec farm worker --slurm "-J $JOB -p full -c 1" --allocations 4 --allow commands --log-level warn`)
+	u.sh(`farm run --detach --id night --retries 1 --here --grid n=1..40 -- sh -c '
+		if [ $(uname -n) = sick4 ]; then
+			echo $FARM_WORKER >>failed
+			until [ -e fail ]; do sleep 1; done
+			exit 1
+		fi
+		echo x >>began
+		[ -e hurry ] || sleep 5
+		echo $0' {n}`)
+	u.awaitText(u.folder+"/began", "x\nx\n") // the job has a result
+	u.await("two allocations wait", func() bool { return len(u.jobs("pending", "%A")) == 2 })
+	u.sh("touch fail")
+	u.awaitText(p.errs, "sick4: job night only fails there")
+	u.await("a later allocation has ended on the broken machine", func() bool {
+		nodes := u.jobs("completed,cancelled,failed", "%N")
+		return strings.Count(strings.Join(nodes, " "), "sick4") >= 2
+	})
+	u.sh("touch hurry")
+	if workers := strings.Fields(u.sh("sort -u failed")); len(workers) != 1 {
+		u.Errorf("the workers %v ran inputs on the broken machine, want one", workers)
+	}
+	if got := u.sh("farm job results night"); got != u.sh("seq 40") {
+		u.Errorf("the output is %q", got)
+	}
+}
+
 // Each worker ends early, and the administrator shortens the first three allocations, as the backfill scheduler would.
 func testBackfill(u user) {
 	u.dev()

@@ -62,6 +62,8 @@ NodeName=well NodeAddr=127.0.0.1 Port=7021 CPUs=8 Weight=2
 NodeName=gpu NodeAddr=127.0.0.1 Port=7010 CPUs=8 Gres=gpu:4
 NodeName=sick[2-3] NodeAddr=127.0.0.1,127.0.0.1 Port=[7022-7023] CPUs=8 Weight=1
 NodeName=spare NodeAddr=127.0.0.1 Port=7024 CPUs=32 Weight=2
+NodeName=sick4,well4 NodeAddr=127.0.0.1,127.0.0.1 Port=[7025-7026] CPUs=1
+PartitionName=full Nodes=sick4,well4
 PartitionName=pair2 Nodes=sick2,spare
 PartitionName=pair3 Nodes=sick3,spare
 PartitionName=spare Nodes=spare
@@ -178,7 +180,7 @@ func (c cluster) start() {
 	c.daemon("munged", "munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
 	c.await("munged listens", func() bool { _, err := os.Stat(c.dir + "/munge.socket"); return err == nil })
 	c.daemon("slurmctld", "slurmctld", "-D")
-	for _, node := range []string{"main", "first", "broken", "last", "one", "whole", "sick", "well", "gpu", "sick2", "sick3", "spare"} {
+	for _, node := range []string{"main", "first", "broken", "last", "one", "whole", "sick", "well", "gpu", "sick2", "sick3", "sick4", "well4", "spare"} {
 		c.daemon(node, "unshare", "--uts", "sh", "-c", `hostname "$0" && exec slurmd -D -N "$0"`, node)
 	}
 	c.await("Slurm is ready", func() bool { return c.run("sinfo", "--noheader", "--format", "%T") == "idle" })

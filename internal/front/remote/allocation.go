@@ -22,7 +22,6 @@ type allocation struct {
 	withdraw  context.CancelFunc
 	ready     atomic.Bool // its worker has connected
 	overdue   atomic.Bool // its worker was not ready in time
-	unwanted  atomic.Bool // see host.isBarred
 
 	// Only the allocator uses these fields.
 	joined    bool      // the farm lists its worker
@@ -52,8 +51,8 @@ func (f *Fleet) serve(ctx context.Context, a *allocation) {
 		}
 	}()
 	a.err = a.Await(ctx)
-	if _, isShunned := f.shunned.Load(a.Node()); a.err == nil && isShunned { // its worker would take the retries at once
-		a.err = errDoubted
+	if a.err == nil && f.isShunned(a.Node()) {
+		a.err = errShunned
 	}
 	if a.err != nil {
 		return

@@ -133,6 +133,7 @@ func (x *allocator) tell(level slog.Level, format string, args ...any) {
 
 // plan takes the next step of the policy.
 func (x *allocator) plan() {
+	x.forgetPardoned()
 	if err := x.measure(); errors.Is(err, errors.ErrUnsupported) {
 		x.policy.Stop(err)
 	} else if err != nil { // the renewal of the token reports a farm that stays away
@@ -274,7 +275,7 @@ func (x *allocator) judge(a *allocation) {
 	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
 	isOwn := x.cfg.Slurm.OneAttempt
 	switch {
-	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errDoubted), a.dismissed, a.drained:
+	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errShunned), a.dismissed, a.drained:
 	case errors.Is(a.err, slurm.ErrSeveralNodes):
 		x.policy.Stop(a.err)
 	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn): // with OneAttempt, the live ones take no further input

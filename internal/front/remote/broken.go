@@ -67,7 +67,6 @@ func (x *allocator) forgetJob(ctx context.Context, j *tasks.Job) {
 	if state.doubted != "" && (j.Computed() == 0 || x.hasResultsOn(j, state.doubted)) {
 		x.endDoubt(ctx, state)
 	}
-	x.shunned.Delete(state.doubted)
 	delete(x.failing, j.ID)
 }
 
@@ -114,31 +113,23 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 	}
 	for _, w := range status.Workers {
 		isCooling := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
-		isShunned := isCooling || len(w.SetAside) > 0
-		if a := x.allocationOf(w.ID); isSuspect(a) && isShunned && w.Assigned == 0 {
-			x.policy.Avoid(a.Node(), time.Now())
+		getsNoInputs := isCooling || len(w.SetAside) > 0
+		if a := x.allocationOf(w.ID); isSuspect(a) && getsNoInputs && w.Assigned == 0 {
+			x.shun(a.Node())
 			x.broken = append(x.broken, a.Node())
 			x.tell(slog.LevelWarn, "%s: %s only fails there, so farm asks Slurm for another machine", a.Node(), x.nameOf(j))
 		}
 	}
 }
 
-// dismissBroken ends the allocations on broken machines that only fail, or whose workers have not connected yet. If one of them
-// stayed, it would use up the retries: the scheduler forgets the failures of a worker that has left.
+// dismissBroken ends the allocations on broken machines that only fail, or whose workers are barred.
 func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
-	avoided := x.policy.Avoided(time.Now())
-	x.broken = slices.DeleteFunc(x.broken, func(node string) bool { return !slices.Contains(avoided, node) })
-	for _, node := range x.broken { // before Slurm can delay this goroutine
-		for _, a := range x.allocationsOn(node) {
-			a.unwanted.Store(true)
-		}
-	}
 	for _, a := range x.live {
 		switch {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):
 		case x.cfg.Slurm.Job == "" && onlyFails(j, a): // the attempts of other jobs must not be cut short
 			x.retire(ctx, a)
-		case !a.ready.Load(), onlyFails(j, a):
+		case !a.ready.Load() && x.isShunned(a.Node()), onlyFails(j, a):
 			x.dismiss(ctx, a)
 		}
 	}

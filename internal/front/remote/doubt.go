@@ -2,10 +2,8 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
-	"time"
 
 	"farm/tasks"
 )
@@ -22,9 +20,6 @@ const (
 	sampledRetries = 32
 )
 
-// errDoubted is the error for an allocation that Slurm has granted on the doubted machine.
-var errDoubted = errors.New("the job has only failed on this machine")
-
 // findDoubted doubts the machine of all workers, if the job only fails there and would use up its retries.
 func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	i := slices.IndexFunc(x.live, func(a *allocation) bool { return onlyFails(j, a) })
@@ -38,8 +33,7 @@ func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 		return
 	}
 	state.hasDoubted, state.doubted = true, node
-	x.shunned.Store(node, true)
-	x.policy.Avoid(node, time.Now())
+	x.shun(node)
 	x.tell(slog.LevelWarn, "%s: %s has only failed so far, so its retries wait for another machine", node, x.nameOf(j))
 }
 
@@ -79,7 +73,7 @@ func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
 		return
 	}
 	// The policy forgets the machine if Slurm has no other one.
-	if x.hasResultsOn(j, node) || !slices.Contains(x.policy.Avoided(time.Now()), node) {
+	if x.hasResultsOn(j, node) || !x.isShunned(node) {
 		x.endDoubt(ctx, state)
 		return
 	}
@@ -90,7 +84,6 @@ func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
 // seconds, and a single command of Slurm can take longer.
 func (x *allocator) retireAll(ctx context.Context, allocations []*allocation) {
 	for _, a := range allocations {
-		a.unwanted.Store(true)
 		x.drainWorker(ctx, a)
 	}
 	for _, a := range allocations {
@@ -123,7 +116,6 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 func (x *allocator) endDoubt(ctx context.Context, state *failingJob) {
 	node := state.doubted
 	for _, a := range x.allocationsOn(node) {
-		a.unwanted.Store(false)
 		if !a.drained {
 			continue
 		}
@@ -133,7 +125,7 @@ func (x *allocator) endDoubt(ctx context.Context, state *failingJob) {
 		a.drained = false
 	}
 	state.doubted = ""
-	x.shunned.Delete(node)
 	x.policy.Pardon(node)
+	x.forgetPardoned()
 	x.tell(slog.LevelInfo, "%s: farm uses this machine again", node)
 }

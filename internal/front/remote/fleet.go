@@ -93,7 +93,7 @@ type Fleet struct {
 	ended       chan struct{} // closed when no host has a worker any more
 	err         error         // see Err
 	reason      atomic.Value  // see PendingReason
-	shunned     sync.Map      // has the machines on which a granted allocation gets no worker
+	shunned     sync.Map      // has the names of machines; see shun.go
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.

@@ -233,17 +233,17 @@ func (h *host) session() (last tunnel.Event, err error) {
 	}
 }
 
-// isBarred reports whether the worker is still starting on a broken or doubted machine. It gets no
+// isBarred reports whether the worker is still starting on a shunned machine. It gets no
 // connection, because it could use up the retries before Slurm has cancelled its allocation.
 func (h *host) isBarred() bool {
 	a := h.allocation
-	return a != nil && a.unwanted.Load() && !a.ready.Load()
+	return a != nil && !a.ready.Load() && h.isShunned(a.Node())
 }
 
 // dial is the tunnel.Dialer of the worker.
 func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if h.isBarred() {
-		return nil, errDoubted
+		return nil, errShunned
 	}
 	return h.nodes.dial(ctx, addr)
 }

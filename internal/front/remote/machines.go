@@ -3,8 +3,6 @@ package remote
 import (
 	"context"
 	"log/slog"
-	"slices"
-	"time"
 
 	"farm/tasks"
 )
@@ -29,18 +27,12 @@ func (x *allocator) judgeMachines() {
 			x.recordFailure(ctx, a.Node(), span)
 		}
 	}
-	avoided := x.policy.Avoided(time.Now())
+	x.forgetPardoned()
 	var unwanted []*allocation
-	for key := range x.shunned.Range {
-		node, _ := key.(string)
-		if !slices.Contains(avoided, node) {
-			x.shunned.Delete(node)
-			continue
-		}
-		for _, a := range x.allocationsOn(node) {
-			if !a.counted { // its worker could take a retry
-				unwanted = append(unwanted, a)
-			}
+	for _, a := range x.live {
+		couldTakeRetry := !a.dismissed && !a.counted
+		if couldTakeRetry && x.isShunned(a.Node()) {
+			unwanted = append(unwanted, a)
 		}
 	}
 	x.retireAll(ctx, unwanted)
@@ -53,8 +45,7 @@ func (x *allocator) recordFailure(ctx context.Context, node string, span tasks.A
 	leave, acquitted := x.machines.Failed(node, span.Task, hasRetry)
 	x.policy.Pardon(acquitted)
 	if leave {
-		x.policy.Avoid(node, time.Now())
-		x.shunned.Store(node, true)
+		x.shun(node)
 		x.tell(slog.LevelWarn, "%s: the job fails there, so farm asks Slurm for another machine", node)
 	}
 }
