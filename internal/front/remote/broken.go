@@ -103,6 +103,9 @@ func (x *allocator) nameOf(j *tasks.Job) string {
 
 // findBroken avoids the machines on which an allocation stands idle because the job only fails there.
 func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
+	if !x.cfg.Slurm.Options.CanExclude() { // the idle allocation keeps a new worker from that machine
+		return
+	}
 	isSuspect := func(a *allocation) bool { return a != nil && !a.dismissed && onlyFails(j, a) }
 	if j.Computed() == 0 || x.needed == 0 || !slices.ContainsFunc(x.live, isSuspect) {
 		return
@@ -129,7 +132,7 @@ func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):
 		case x.cfg.Slurm.Job == "" && onlyFails(j, a): // the attempts of other jobs must not be cut short
 			x.retire(ctx, a)
-		case !a.ready.Load() && x.isShunned(a.Node()), onlyFails(j, a):
+		case !a.ready.Load(), onlyFails(j, a):
 			x.dismiss(ctx, a)
 		}
 	}

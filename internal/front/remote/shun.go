@@ -14,12 +14,11 @@ import (
 // errShunned is the error for an allocation on a shunned machine.
 var errShunned = errors.New("the job has only failed on this machine")
 
-// shun excludes a machine, and keeps new workers from it.
+// shun excludes a machine, and keeps new workers from it. The options must permit exclusions, or Slurm would grant
+// the same machine again and again.
 func (x *allocator) shun(node string) {
 	x.policy.Avoid(node, time.Now())
-	if x.cfg.Slurm.Options.CanExclude() { // otherwise Slurm would grant the same machine for ever
-		x.shunned.Store(node, true)
-	}
+	x.shunned.Store(node, true)
 }
 
 // forgetPardoned stops shunning the machines that the policy no longer excludes.
