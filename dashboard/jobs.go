@@ -159,7 +159,7 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 	}, func() (err error) {
 		if j.LastFold != "" && j.Disturbed == "" {
 			d.Sum, err = cached(ctx, v.account, "total"+key, lifetime, func(ctx context.Context) (*display, error) {
-				return loadTotal(ctx, v.client, j.LastFold)
+				return loadTotal(ctx, v.client, j)
 			})
 		}
 		return err
@@ -168,9 +168,9 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 }
 
 // loadTotal returns the value of a fold task, or nil if the farm no longer keeps that task.
-func loadTotal(ctx context.Context, c *tasks.Client, task string) (*display, error) {
-	t, err := c.Get(ctx, task)
-	if err != nil {
+func loadTotal(ctx context.Context, c *tasks.Client, j *tasks.Job) (*display, error) {
+	t, err := c.Get(ctx, j.LastFold)
+	if err != nil || t.Job != j.ID { // a later job can use the ID of the task
 		return nil, optional(err)
 	}
 	return resultDisplay(t, maxText), nil

@@ -484,13 +484,10 @@ func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 
 // createFoldTask creates the fold task for the results of t.
 func (s *State) createFoldTask(j *Job, t *TaskRecord) {
+	s.freeFoldID(t)
 	s.addTask(&TaskRecord{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
 		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), facts: s.factsInJob(t)})
 }
-
-// foldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
-// their names have no '/'.
-func foldID(id string) string { return id + "/fold" }
 
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.

@@ -90,6 +90,8 @@ func (s *State) BeingRemoved(job string) bool {
 // it: their IDs are derived from that of the job, so a new job with this ID could not submit its own.
 func (x *removal) owns(t *TaskRecord) bool {
 	switch {
+	case t == nil: // see isOverwritten
+		return false
 	case t.Submitted < x.created: // it belongs to an earlier job with the same ID
 		return false
 	case t.Job != "":

@@ -101,7 +101,7 @@ func (s *State) leftToRetry(j *Job) (left bool) {
 // that the task folds.
 func (s *State) TaskToRetry(u Unfinished) *TaskRecord {
 	t := s.UnfinishedTask(u)
-	if t == nil || t.FoldOf != "" && s.Task(t.FoldOf) == nil {
+	if t == nil || s.lacksResultsToFold(t) {
 		return nil
 	}
 	return t

@@ -335,6 +335,8 @@ const (
 	ownStocks = 9
 	// weighedChanges is the level from which portions count the bytes of namespaces. See portion_bytes.go.
 	weighedChanges = 9
+	// distinctFolds is the level from which the fold tasks of two tasks with one ID stay apart. See job_foldid.go.
+	distinctFolds = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -173,7 +173,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	switch {
 	case l.kind == listedJob:
 		return r.expireJob(l.id, at)
-	case l.kind == listedNothing:
+	case l.kind == listedNothing, r.isOverwritten(l.id, l.at, at):
 		return true
 	}
 	var forJob int64
@@ -248,6 +248,10 @@ func (r *retentionStore) keptForJob(task string, at moment) int64 {
 func (r *retentionStore) expireKept(at moment) {
 	for n := 0; n < maxExpiredTasks && len(r.kept.byExpiry) > 0 && r.kept.byExpiry[0].until <= at.now; n++ {
 		k := r.kept.byExpiry[0]
+		if r.isOverwritten(k.id, k.ended, at) {
+			r.kept.remove(k)
+			continue
+		}
 		if until := r.keptForJob(k.id, at); until > at.now {
 			r.kept.extend(k, until)
 			continue

@@ -93,6 +93,9 @@ func (a *keptTasks) extendWanted(k *kept, until int64) {
 }
 
 func (a *keptTasks) add(k *kept) {
+	if earlier := a.byID[k.id]; earlier != nil { // see job_foldid.go; a replica that has restarted would know only one
+		a.remove(earlier)
+	}
 	a.index(k)
 	a.rec.Put("k/"+k.id, k.record())
 }

@@ -127,7 +127,8 @@ func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (
 		} else {
 			p.below--
 		}
-		if l.isTask() && !fn(mustTask(s.rec.Get(l.key())).in(s.rec)) {
+		hasRecord := l.isTask() && !s.retention.isOverwritten(l.id, l.at, s.moment())
+		if hasRecord && !fn(mustTask(s.rec.Get(l.key())).in(s.rec)) {
 			break
 		}
 	}

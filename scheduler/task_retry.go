@@ -158,7 +158,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 	if r := s.dependencies.canWaitAgain(t); r.Code != OK {
 		return r
 	}
-	if t.FoldOf != "" && s.Task(t.FoldOf) == nil {
+	if s.lacksResultsToFold(t) {
 		return refuse(Conflict, "task %s, whose results it folds, is no longer kept", t.FoldOf)
 	}
 	if t.Job != "" {
@@ -249,7 +249,7 @@ func (s *State) discard(c *RemoveTask) Result {
 		return neededByReply(t)
 	case t.stallsLoop() && !s.isReplyToRemoved(t):
 		return refuse(Conflict, `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`, t.link().id, t.ID)
-	case s.unfolded[t.ID]:
+	case s.awaitsFold(t):
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
 	s.uncountFailure(t)

@@ -20,7 +20,8 @@ type JobSpec struct {
 	Source string // program that declares the functions Call and FoldCall
 	Call   string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function. farm calls the function
-	// in the namespace with the result of each task of the job, each result exactly once.
+	// in the namespace with the result of each input of the job, each result exactly once. The value
+	// of a task that only executes its Source is not such a result.
 	FoldNamespace string
 	FoldCall      string
 	// FoldAnyOrder folds each result as soon as it is ready. Otherwise farm folds results in the

@@ -235,6 +235,9 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 		return nil, err
 	}
 	last, err := r.c.Wait(ctx, job.LastFold)
+	if last != nil && last.Job != r.ID {
+		return nil, fmt.Errorf("%w: the last fold of job %s is no longer kept, because job %s has used the ID of its task", ErrNotFound, r.ID, last.Job)
+	}
 	if err != nil {
 		return last, err
 	}

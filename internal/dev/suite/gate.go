@@ -36,7 +36,7 @@ var gateChoices = map[string]choice{
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
-		"TestSourcesInAMixedFarm", "TestStepRecordsAcrossAnUpgrade",
+		"TestSourcesInAMixedFarm", "TestStepRecordsAcrossAnUpgrade", "TestFoldsWithOneIDAcrossAnUpgrade",
 		"TestStoredReplies", "TestStoredRepliesInABackup",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestRightsOfTheToken", "TestShownCommandsWork"}},

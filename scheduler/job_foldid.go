@@ -1,0 +1,59 @@
+package scheduler
+
+import "strings"
+
+// The ID of a fold task follows from the ID of the task whose results it folds, and the fold task can outlive that
+// task. For example, a nightly job submits the task "a" with a Keep of one hour. In the next night "a" is free, but
+// "a/fold" stays for a week. Two tasks must never share a record, so from the level distinctFolds on:
+//
+//   - A new fold task removes the finished one with its ID.
+//   - A task cannot be removed while its fold task is live.
+//   - A fold task cannot be retried with the results of a later task.
+//
+// Below that level, the new fold task overwrites the record, and retention has two entries for it.
+
+// foldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
+// their names have no '/'.
+func foldID(id string) string { return id + "/fold" }
+
+// freeFoldID removes the fold task of an earlier task that had the ID of t.
+func (s *State) freeFoldID(t *TaskRecord) {
+	if s.Level < distinctFolds {
+		return
+	}
+	if earlier := s.Task(foldID(t.ID)); earlier != nil && earlier.State.Final() {
+		s.forgetFinished(earlier)
+	}
+}
+
+// awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
+func (s *State) awaitsFold(t *TaskRecord) bool {
+	hasLiveFold := s.Level >= distinctFolds && s.tasks[foldID(t.ID)] != nil
+	return s.unfolded[t.ID] || hasLiveFold
+}
+
+// lacksResultsToFold reports whether t is a fold task whose results are no longer kept.
+func (s *State) lacksResultsToFold(t *TaskRecord) bool {
+	if t.FoldOf == "" {
+		return false
+	}
+	from := s.Task(t.FoldOf)
+	if from == nil {
+		return true
+	}
+	isLater := from.Job != t.Job || from.Submitted > t.Submitted
+	return s.Level >= distinctFolds && isLater
+}
+
+// isOverwritten reports whether an entry of retention belongs to a fold task that has lost its record to another one.
+// A missing record needs no level, because earlier releases panic when they read it.
+func (r *retentionStore) isOverwritten(id string, ended int64, at moment) bool {
+	if !strings.HasSuffix(id, foldID("")) {
+		return false
+	}
+	record := r.rec.Get("t/" + id)
+	if record == nil {
+		return true
+	}
+	return at.level >= distinctFolds && mustTask(record).Finished != ended
+}
