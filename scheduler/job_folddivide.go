@@ -39,7 +39,7 @@ func (s *State) dividesFold(t *TaskRecord, status Status, parts []Part) bool {
 	}
 	taken := map[string]bool{}
 	for i, p := range parts {
-		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && strings.HasSuffix(p.ID, foldID(""))
+		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && isFoldID(p.ID)
 		if len(p.Body) > MaxBodyBytes || i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil) {
 			return false
 		}

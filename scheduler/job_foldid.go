@@ -7,14 +7,16 @@ import "strings"
 // "a/fold" stays for a week. Two tasks must never share a record, so from the level distinctFolds on:
 //
 //   - A new fold task removes the finished one with its ID.
-//   - A task cannot be removed while its fold task is live.
-//   - A fold task cannot be retried with the results of a later task.
+//   - A task cannot be removed while a live task has its foldID.
+//   - A fold task never gets the results of a later task.
 //
 // Below that level, the new fold task overwrites the record, and retention has two entries for it.
 
 // foldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
 // their names have no '/'.
 func foldID(id string) string { return id + "/fold" }
+
+func isFoldID(id string) bool { return strings.HasSuffix(id, foldID("")) }
 
 // freeFoldID removes the fold task of an earlier task that had the ID of t.
 func (s *State) freeFoldID(t *TaskRecord) {
@@ -38,17 +40,19 @@ func (s *State) lacksResultsToFold(t *TaskRecord) bool {
 		return false
 	}
 	from := s.Task(t.FoldOf)
-	if from == nil {
-		return true
-	}
-	isLater := from.Job != t.Job || from.Submitted > t.Submitted
-	return s.Level >= distinctFolds && isLater
+	return from == nil || s.hasTakenFoldedID(from, t)
+}
+
+// hasTakenFoldedID reports whether x is a later task with the ID of the task whose results a fold task needs.
+func (s *State) hasTakenFoldedID(x, fold *TaskRecord) bool {
+	isLater := x.Job != fold.Job || x.Submitted > fold.Submitted
+	return s.Level >= distinctFolds && x.ID == fold.FoldOf && isLater
 }
 
 // isOverwritten reports whether an entry of retention belongs to a fold task that has lost its record to another one.
 // A missing record needs no level, because earlier releases panic when they read it.
 func (r *retentionStore) isOverwritten(id string, ended int64, at moment) bool {
-	if !strings.HasSuffix(id, foldID("")) {
+	if !isFoldID(id) {
 		return false
 	}
 	record := r.rec.Get("t/" + id)

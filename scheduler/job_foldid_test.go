@@ -30,6 +30,9 @@ func TestFoldsOfTasksWithOneID(t *testing.T) {
 				t.Fatalf("seed %d: a replica that restarts differs", seed)
 			}
 			finishedIDs(t, s.state, 3)
+			if err := s.state.CheckRecords(neverStop); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
 		}
 		try := func(c Command) { both(func(s *scene) { s.state.Step(c) }) }
 		try(&RaiseLevel{distinctFolds - 1})
@@ -53,6 +56,9 @@ func TestFoldsOfTasksWithOneID(t *testing.T) {
 			if n >= upgrade && s.state.Task("a/fold") == nil {
 				t.Fatalf("seed %d: the fold task of job %d has expired too early", seed, n)
 			}
+			if rnd.IntN(4) == 0 {
+				both(func(s *scene) { s.wait(Retention) })
+			}
 			try(&SealJob{ID: fmt.Sprint(rnd.IntN(n + 1)), Total: 1})
 			try(&RemoveJob{fmt.Sprint(rnd.IntN(n + 1))})
 		}
@@ -75,6 +81,9 @@ func TestFoldIsNotRetriedWithTheResultsOfALaterTask(t *testing.T) {
 		if got := s.state.TaskToRetry(s.state.Unfinished("j", 0, 1)[0]); (got != nil) != (want == OK) {
 			t.Errorf("level %d: a retry of the job gets %v", level, got)
 		}
+		if got := s.state.InputOf(s.state.Task("a/fold"), "a"); (got != nil) != (want == OK) {
+			t.Errorf("level %d: the fold gets the results of %v", level, got)
+		}
 		if r := s.state.Step(&Retry{ID: "a/fold"}); r.Code != want {
 			t.Errorf("level %d: %v, want %v", level, r, want)
 		}
@@ -91,5 +100,45 @@ func TestTaskStaysWhileItsFoldRuns(t *testing.T) {
 		if r := s.state.Step(&RemoveTask{"a"}); r.Code != want {
 			t.Errorf("level %d: %v, want %v", level, r, want)
 		}
+	}
+}
+
+// The entry of the overwritten task is due first. It must leave the new task alone.
+func TestOverwrittenFoldExpiresAlone(t *testing.T) {
+	s := newScene(t, 1)
+	s.do(&RaiseLevel{distinctFolds - 1})
+	for _, job := range []string{"first", "second"} {
+		s.wait(Retention / 2)
+		s.submitA(job)
+		s.do(&SealJob{ID: job, Total: 1})
+		s.end("a", Success)
+		s.end("a/fold", Success)
+	}
+	s.do(&RaiseLevel{distinctFolds})
+	s.wait(Retention * 3 / 4)
+	s.wantTasks("a/fold")
+}
+
+func TestRetryOfAJobAdoptsNoEarlierTask(t *testing.T) {
+	for _, level := range []uint64{distinctReplacements - 1, distinctReplacements} {
+		s := newScene(t, 1)
+		s.do(&RaiseLevel{level})
+		fail := func(job string) *Replace {
+			s.do(&OpenJob{ID: job})
+			s.finishTask(Submit{ID: "a", Job: job, Inputs: 1}, Permanent)
+			s.do(&SealJob{ID: job, Total: 1})
+			return &Replace{Job: job, Round: 1, Task: "a", Last: true, Items: []Replacement{{ID: "a/r1"}}}
+		}
+		s.do(fail("first"))
+		s.end("a/r1", Success)
+		s.do(&RemoveTask{"a"})
+		retry, want := fail("second"), Succeeded
+		if level >= distinctReplacements {
+			s.refused(retry, Conflict, "needs the ID a/r1")
+			s.do(&PurgeTask{"a/r1"})
+			want = Running
+		}
+		s.do(retry)
+		s.wantState("a/r1", want)
 	}
 }

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job records
@@ -125,7 +124,7 @@ func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
 	position, within := map[*TaskRecord]uint64{}, map[*TaskRecord]uint64{}
 	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
 		u := mustUnfinished(key, value)
-		if !strings.HasSuffix(u.Task, foldID("")) {
+		if !isFoldID(u.Task) {
 			return true
 		}
 		if t := s.TaskToRetry(u); t != nil && t.State == Cancelled {

@@ -328,11 +328,28 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		if len(it.Body) > MaxBodyBytes {
 			return refuse(Limit, "the task's body has %d bytes, the limit is %d", len(it.Body), MaxBodyBytes)
 		}
-		if !strings.Contains(it.ID, "/") || strings.HasSuffix(it.ID, foldID("")) {
+		if !strings.Contains(it.ID, "/") || isFoldID(it.ID) {
 			return refuse(Invalid, "%q is not a valid ID for a task that replaces another", it.ID)
+		}
+		if r := s.replacementIDAvailable(it.ID, t); r.Code != OK {
+			return r
 		}
 	}
 	return Result{Code: OK}
+}
+
+// replacementIDAvailable refuses an ID that remains from an earlier task with the ID of t. createReplacement would
+// take that task for its own, and the job would succeed without the input.
+func (s *State) replacementIDAvailable(id string, t *TaskRecord) Result {
+	if s.Level < distinctReplacements {
+		return Result{Code: OK}
+	}
+	x := s.Task(id)
+	isOwn := x != nil && x.Job == t.Job && x.Order > t.Order // the command is a repetition
+	if x == nil || isOwn {
+		return Result{Code: OK}
+	}
+	return refuse(Conflict, `the retry of task %s needs the ID %s, which an earlier task has: remove that task with "farm task remove", or its whole job`, t.ID, id)
 }
 
 // reopenJob opens a finished job again.

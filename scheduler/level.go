@@ -337,6 +337,8 @@ const (
 	weighedChanges = 9
 	// distinctFolds is the level from which the fold tasks of two tasks with one ID stay apart. See job_foldid.go.
 	distinctFolds = 9
+	// distinctReplacements is the level from which the retry of a job never adopts an earlier task. See job_retry.go.
+	distinctReplacements = 9
 )
 
 // RaiseLevel raises the feature level.

@@ -248,7 +248,8 @@ func (r *retentionStore) keptForJob(task string, at moment) int64 {
 func (r *retentionStore) expireKept(at moment) {
 	for n := 0; n < maxExpiredTasks && len(r.kept.byExpiry) > 0 && r.kept.byExpiry[0].until <= at.now; n++ {
 		k := r.kept.byExpiry[0]
-		if r.isOverwritten(k.id, k.ended, at) {
+		// Unlike in isOverwritten, another end proves nothing, because k can be the only entry that is left.
+		if isFoldID(k.id) && r.rec.Get("t/"+k.id) == nil {
 			r.kept.remove(k)
 			continue
 		}

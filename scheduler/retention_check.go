@@ -68,6 +68,9 @@ func checkAmount(counted, found amount) error {
 
 // checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records must be readable.
 func (r *retentionStore) checkEnd(l *listed) error {
+	if isFoldID(l.id) { // see isOverwritten; the backups of earlier releases must stay usable
+		return nil
+	}
 	if r.rec.Get(l.key()) == nil {
 		return fmt.Errorf("record %q is missing", l.key())
 	}

@@ -225,7 +225,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	case job.State == "cancelled":
 		return nil, record.Explain(job.Incomplete, fmt.Errorf("the fold of job %s lacks results: %w", r.ID, ErrCancelled))
 	case job.FoldFailed > 0 && job.FirstError != "":
-		return r.c.Wait(ctx, job.FirstError)
+		return r.waitForOwn(ctx, job.FirstError)
 	case job.FoldFailed > 0:
 		return nil, fmt.Errorf("%w: job %s could not fold all of its results", ErrNotFound, r.ID)
 	case job.LastFold == "":
@@ -234,10 +234,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	if err := r.c.checkFoldAlone(ctx, ended, false); err != nil {
 		return nil, err
 	}
-	last, err := r.c.Wait(ctx, job.LastFold)
-	if last != nil && last.Job != r.ID {
-		return nil, fmt.Errorf("%w: the last fold of job %s is no longer kept, because job %s has used the ID of its task", ErrNotFound, r.ID, last.Job)
-	}
+	last, err := r.waitForOwn(ctx, job.LastFold)
 	if err != nil {
 		return last, err
 	}
@@ -245,6 +242,15 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 		r.findings.Warn(finding.Warning(finding.FoldJSON, r.spec.FoldCall, "%s", warning))
 	}
 	return last, nil
+}
+
+// waitForOwn is Client.Wait for a task of the job. After the end of that task, another one can get its ID.
+func (r *MapRun) waitForOwn(ctx context.Context, task string) (*Info, error) {
+	t, err := r.c.Wait(ctx, task)
+	if t != nil && t.Job != r.ID {
+		return nil, fmt.Errorf("%w: task %s of job %s is no longer kept, and a later task has its ID", ErrNotFound, task, r.ID)
+	}
+	return t, err
 }
 
 // Results executes the map and yields one result for each input, in the order of the inputs. For an
