@@ -156,3 +156,37 @@ func TestConstantsOfSpareTypesDoNotCount(t *testing.T) {
 	d.Types[3].Constants = make([]schema.Constant, maxConstants+1)
 	wantTexts(t, "spare", deploy(t, d).Warnings)
 }
+
+// describeInMain is describe for types of package main, whose fields can leave their embedded structs.
+func describeInMain[T any](t *testing.T) *schema.Description {
+	d := describe[T](t)
+	for _, typ := range d.Types {
+		for i, f := range typ.Fields {
+			typ.Fields[i].Open = f.Embedded
+		}
+	}
+	return d
+}
+
+// Objects of the first version have only one ID, and the decoder finds two places for it.
+func TestFieldStaysWhenItHasGotANamesake(t *testing.T) {
+	type (
+		Base     struct{ ID int }
+		Core     struct{ ID int }
+		withBase struct {
+			Base
+			ID int
+		}
+		withCore struct {
+			Core
+			ID int
+		}
+		first  struct{ V struct{ Base } }
+		second struct{ V withBase }
+		third  struct{ V withCore }
+	)
+	wantTexts(t, "added", deploy(t, describeInMain[first](t), describeInMain[second](t), describeInMain[second](t)).Refusals)
+	wantTexts(t, "always two", deploy(t, describeInMain[second](t), describeInMain[third](t)).Refusals)
+	v := deploy(t, describeInMain[first](t), describeInMain[second](t), describeInMain[second](t), describeInMain[third](t))
+	wantTexts(t, "moved", v.Refusals, "V.Base.ID: a field moves only if its name is unique")
+}

@@ -17,6 +17,10 @@ func (r route) field() schema.Field { return r[len(r)-1] }
 
 func (r route) to(f schema.Field) route { return append(slices.Clone(r), f) }
 
+func (r route) equals(other route) bool {
+	return slices.EqualFunc(r, other, func(a, b schema.Field) bool { return a.Name == b.Name })
+}
+
 func (r route) String() string {
 	var b strings.Builder
 	for _, f := range r {
@@ -58,14 +62,15 @@ type matching struct {
 	isFormer bool            // the old struct is an element of schema.Type.Former
 	known    map[string]bool // names of the former fields, whose types the description has
 
-	related  bool     // some field has a place, or is discarded
-	taken    []string // the routes of the new fields that have a value
-	homeless []route  // the old fields that are not at their old place
+	related  bool    // some field has a place, or is discarded
+	taken    []route // the new fields that have a value
+	homeless []route // the old fields that are not at their old place
 }
 
 func (m *matching) match(old schema.Type) {
 	m.keep(old, m.Types[m.now], nil)
 	free := m.free(m.Types[m.now], nil)
+	m.rememberNamesakes(free)
 	for _, r := range m.homeless {
 		hasOtherName := func(other route) bool { return other.field().Name != r.field().Name }
 		rivals := slices.DeleteFunc(slices.Clone(m.homeless), hasOtherName)
@@ -85,6 +90,17 @@ func (m *matching) match(old schema.Type) {
 	}
 }
 
+// rememberNamesakes remembers the fields whose names a new field repeats. If such a field moves
+// later, the decoder finds two free places for the value of an object that is older than the namesake.
+func (m *matching) rememberNamesakes(free []route) {
+	for _, r := range m.taken {
+		hasSameName := func(other route) bool { return other.field().Name == r.field().Name }
+		if !r.field().Removed && slices.ContainsFunc(free, hasSameName) {
+			m.remember(r)
+		}
+	}
+}
+
 // renamedPointer returns the place of an embedded pointer whose type has got another name, if it has one.
 func (m *matching) renamedPointer(r route, free []route) []route {
 	places := slices.DeleteFunc(slices.Clone(free), func(now route) bool { return !m.mayBeRenamed(r.field(), now.field()) })
@@ -94,7 +110,7 @@ func (m *matching) renamedPointer(r route, free []route) []route {
 	target := places[0].field()
 	for _, other := range m.homeless {
 		isRival := other.field().Name == target.Name || m.mayBeRenamed(other.field(), target)
-		if isRival && other.String() != r.String() {
+		if isRival && !other.equals(r) {
 			return nil
 		}
 	}
@@ -125,7 +141,7 @@ func (m *matching) keep(old, in schema.Type, at route) {
 			m.keep(m.Types[f.Type], m.Types[target.Type], r)
 		default:
 			m.place(r, *target)
-			m.taken = append(m.taken, r.String())
+			m.taken = append(m.taken, r)
 			if target.Open { // its fields can leave it later, unlike the fields of this old value
 				m.remember(r)
 			}
@@ -137,7 +153,7 @@ func (m *matching) keep(old, in schema.Type, at route) {
 func (m *matching) free(in schema.Type, at route) (list []route) {
 	for _, f := range in.Fields {
 		switch r := at.to(f); {
-		case f.Removed, slices.Contains(m.taken, r.String()):
+		case f.Removed, slices.ContainsFunc(m.taken, r.equals):
 		case f.Embedded:
 			list = append(list, m.free(m.Types[f.Type], r)...)
 		default:
