@@ -349,7 +349,7 @@ func (s *State) replacementIDAvailable(id string, t *TaskRecord) Result {
 	if x == nil || isOwn {
 		return Result{Code: OK}
 	}
-	return refuse(Conflict, `the retry of task %s needs the ID %s, which an earlier task has: remove that task with "farm task remove", or its whole job`, t.ID, id)
+	return refuse(Conflict, `the retry of task %s needs the ID %s, which an earlier task has: use "farm task remove --force %[2]s", or remove its job`, t.ID, id)
 }
 
 // reopenJob opens a finished job again.
