@@ -184,9 +184,19 @@ func TestFieldStaysWhenItHasGotANamesake(t *testing.T) {
 		first  struct{ V struct{ Base } }
 		second struct{ V withBase }
 		third  struct{ V withCore }
+		forced struct {
+			V struct {
+				Base
+				ID string
+			}
+		}
 	)
 	wantTexts(t, "added", deploy(t, describeInMain[first](t), describeInMain[second](t), describeInMain[second](t)).Refusals)
 	wantTexts(t, "always two", deploy(t, describeInMain[second](t), describeInMain[third](t)).Refusals)
 	v := deploy(t, describeInMain[first](t), describeInMain[second](t), describeInMain[second](t), describeInMain[third](t))
 	wantTexts(t, "moved", v.Refusals, "V.Base.ID: a field moves only if its name is unique")
+
+	type plain struct{ V struct{ ID int } }
+	v = deploy(t, describeInMain[plain](t), describeInMain[second](t), describeInMain[forced](t))
+	wantTexts(t, "after a forced change", Compare(v.Description, describeInMain[forced](t)).Refusals)
 }

@@ -141,7 +141,7 @@ func (m *matching) keep(old, in schema.Type, at route) {
 			m.keep(m.Types[f.Type], m.Types[target.Type], r)
 		default:
 			m.place(r, *target)
-			m.taken = append(m.taken, r)
+			m.taken = append(m.taken, at.to(*target))
 			if target.Open { // its fields can leave it later, unlike the fields of this old value
 				m.remember(r)
 			}
