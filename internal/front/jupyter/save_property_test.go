@@ -78,7 +78,7 @@ type savedColumn struct {
 	savedKind
 	name, option string
 	chosen       []int // for each row, the position of its value
-	mayLoseZero  bool  // a message can say that an omitted zero is missing
+	mayLoseZero  bool  // the file may lack its omitted zeros, with a warning
 }
 
 const savedRowCount = 3
@@ -106,7 +106,7 @@ func generateSaved(random *rand.Rand, engine, rowType string) (source string, co
 	for i := range rows {
 		rows[i] = form[1] + rowType + "{" + rows[i] + "}"
 	}
-	// The JSON of a cell lacks the zeros, and the type []any does not say which they are.
+	// If a method must run, %save gets JSON without the omitted zeros. It restores them from the row type, which a []any lacks.
 	needsCell := slices.ContainsFunc(columns, func(c savedColumn) bool { return c.onlyVM })
 	for i, c := range columns {
 		omitsZero := c.option != "" && c.zero != "" && slices.Contains(c.chosen, 0)
