@@ -95,7 +95,7 @@ func refuse(code api.Code, format string, args ...any) *api.Reply {
 func taskReply(t *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Task{Task: t}} }
 
 func jobReply(id, state string) *api.Reply {
-	return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id, State: state, LastFold: "fold"}}}
+	return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id, State: state, LastFold: id + ".last/fold"}}}
 }
 
 func (f *fakeFarm) answer(c *api.Call) *api.Reply {
@@ -239,8 +239,8 @@ func (f *fakeFarm) setQueue(s *api.SetQueue) *api.Reply {
 
 func (f *fakeFarm) taskCall(id string, wait bool) *api.Reply {
 	t := f.tasks[id]
-	if id == "fold" {
-		t = &api.Task{Id: id, State: "succeeded", Value: []byte(`{"sum":10}`)}
+	if job, isFold := strings.CutSuffix(id, ".last/fold"); isFold {
+		t = &api.Task{Id: id, Job: job, State: "succeeded", Value: []byte(`{"sum":10}`)}
 	}
 	switch {
 	case t == nil:
