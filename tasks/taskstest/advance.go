@@ -42,10 +42,10 @@ func (c *clock) advance(d time.Duration) {
 		c.whenQuiescent(func(s *scheduler.State) {
 			last = c.node.Now() >= end
 			step = time.Duration(max(c.nextDue(s, end)-c.node.Now(), 0))
+			c.node.Skip(step) // first, because a handler that times out reports at once, and must get the new time
 			for _, w := range localWorkers(s) {
 				w.Skip(step)
 			}
-			c.node.Skip(step)
 		})
 		if c.node.RunDue() != nil {
 			return // the farm is closed
