@@ -25,35 +25,7 @@ const notForUsers = "It is not meant for users."
 
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
-var needed = map[string][]string{
-	"a slow batch leaves its unstarted inputs to other slots": {"namespace.Run.YieldAfter", "scheduler.Complete.Yield", "scheduler.Yield"},
-	"the status names slots that a worker cannot fill":        {"replica/leases.Connection.Shortages"},
-	"the nodes record, repeat and show steps": {
-		"scheduler.OpenStep", "scheduler.ChangeStep", "scheduler.StepChange", "scheduler.SealStep", "scheduler.StopStep", "scheduler.UndoStep",
-		"scheduler.RemoveStep", "scheduler.UndoBody", "scheduler.Submit.Step", "scheduler.Complete.VotesToStop", "scheduler.StepInfo",
-		"scheduler.StepDetails", "scheduler.State.StepInfo", "scheduler.State.StepDetails", "scheduler.State.Loops", "scheduler.State.StepsIn",
-		"scheduler.State.RoundOf", "scheduler.State.LoopWaitsFor", "scheduler.TaskRecord.SentUnordered",
-	},
-	"the command of the simulator searches histories of steps":   {"chaos/sim.Search.Steps"},
-	"the leader ends an entry by the bytes that it stores again": {"replica/consensus.Raft.ProposeWeighted"},
-	"the benchmark of the engines calls its programs as compiled Go too": {
-		"engine/bench/programs.Heat", "engine/bench/programs.Particles", "engine/bench/programs.Random",
-	},
-	"a worker tells a cell its place in a step, and reports its vote": {
-		"namespace.TaskInfo.Round", "namespace.TaskInfo.Group", "namespace.TaskInfo.Position", "namespace.RunResult.VotesToStop",
-	},
-	"namespace/live warns of values that yaegi cannot convert, and cannot import the codec": {"namespace/value.HeldTypes"},
-	"a node shows the times that a schedule has skipped":                                    {"scheduler.Schedule.LastSkip", "scheduler.Schedule.Skipped"},
-	"the stored history of farm chaos names the code that has answered a read":              {"chaos.Op.Line"},
-	"the report of farm chaos counts replayed tasks":                                        {"chaos.Report.Replayed"},
-	"the leader authorizes, places and counts the reads of objects, which have no command": {
-		"scheduler.State.TakesRead", "scheduler.Token.CoversMethod", "replica/monitor.Metrics.ReadEnded",
-	},
-	"the nodes record and show why a task exists, and who knows of its failure": {
-		"scheduler.Hear", "scheduler.State.OpenRequests", "scheduler.Submit.Awaited", "scheduler.TaskRecord.Hearing", "scheduler.TaskRecord.Source",
-		"scheduler.State.Owes", "scheduler.Submit.Unreported", "scheduler.TaskRecord.Unreported",
-	},
-}
+var needed = map[string][]string{}
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.
 func checkNewNames(t *testing.T, old, current map[string]*types.Package) {

@@ -37,9 +37,10 @@ var (
 	Level6 = Release{Version: "0.6", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
 	Level7 = Release{Version: "0.7", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
 	Level8 = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
+	Level9 = Release{Version: "0.9", Level: 9, commit: "baa8fd585ded8868fe796fa333f350f14f7d4c9a"}
 
 	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8}
+	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9}
 	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
 	// them instead, because Last can have the level of this version.
 	Last = All[len(All)-1]
