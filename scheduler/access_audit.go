@@ -113,46 +113,6 @@ func (a *accessControl) audit(at moment, class eventClass, action, object, detai
 	a.auditLog.add(class, AuditEvent{Time: at.today, By: a.actor, Action: action, Object: object, Detail: detail})
 }
 
-// auditCommand adds the event of a command that has succeeded, if it has one. Commands about
-// tokens and trust add their own events. An open farm has no audit log.
-func (a *accessControl) auditCommand(c Command, at moment) {
-	if a.trust.Stage == StageOpen {
-		return
-	}
-	switch c := c.(type) {
-	case *SetQueue:
-		a.audit(at, userEvents, "queue.set", c.Name, c.describe())
-	case *PutSchedule:
-		a.audit(at, userEvents, "schedule.put", c.Name, strings.TrimSpace(c.Spec+" "+c.Zone))
-	case *ChangeSchedule:
-		if c.Change == HandOver {
-			a.audit(at, adminEvents, "schedule.handover", c.Name, "to token "+c.ID)
-			return
-		}
-		a.audit(at, userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
-	case *RemoveDeployment:
-		a.audit(at, userEvents, "deployment.remove", c.Pattern, "")
-	case *CancelJob:
-		a.audit(at, userEvents, "job.cancel", c.ID, "")
-	case *RemoveJob:
-		a.audit(at, userEvents, "job.remove", c.ID, "")
-	case *OrderWorker:
-		if c.Order == OrderStop {
-			a.audit(at, adminEvents, "worker.stop", c.Worker, "")
-		} else {
-			a.audit(at, adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Order == OrderDrain))
-		}
-	case *DrainWorker:
-		if a.actor != "" { // otherwise a worker stops by itself
-			a.audit(at, adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Drain))
-		}
-	case *Submit:
-		if verb := auditedKinds[c.Kind]; verb != "" {
-			a.audit(at, userEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
-		}
-	}
-}
-
 // describe lists the settings that the command changes.
 func (c *SetQueue) describe() string {
 	var words []string
@@ -171,5 +131,3 @@ func (c *SetQueue) describe() string {
 	limits("key-", c.KeyConcurrency, c.KeyRate)
 	return strings.Join(words, " ")
 }
-
-var auditedKinds = map[Kind]string{Drop: "remove", Restore: "restore", Fork: "fork"}

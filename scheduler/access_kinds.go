@@ -98,31 +98,3 @@ func lackedGrant(had, asked []string) string {
 	}
 	return ""
 }
-
-// optionsStarted returns the options of the task that a command makes run, now or later. It returns nil
-// if there is no such task, if it has no options, or if a deployment supplies its code.
-func (s *State) optionsStarted(c Command) *TaskOptions {
-	if s.startsNoOwnCode(c) {
-		return nil
-	}
-	switch c := c.(type) {
-	case *Deploy, *RemoveDeployment:
-		return &TaskOptions{Work: string(kinds.Program)}
-	case *Submit:
-		return c.Options
-	case *OpenStep:
-		if c.Task != nil && c.Task.Options.hasProgram() { // each cell is checked too
-			return c.Task.Options
-		}
-	case *OpenJob:
-		return c.options()
-	case *PutSchedule:
-		return c.Task.Options
-	case *ChangeSchedule:
-		if c.Change == HandOver { // handOver checks the rights of the new token
-			return nil
-		}
-	}
-	_, o := s.workStarted(c)
-	return o
-}

@@ -5,6 +5,12 @@ import "farm/internal/work/kinds"
 // A worker can run the programs and commands of one token without the sandbox. But a task keeps its token when another
 // token retries it, and the tasks of a schedule or of a handler have the token of their origin. Such a task records that
 // an outsider has had a part in it, and its worker then does not take it for the work of its token alone.
+//
+// For example, Ann's command has failed on her own machine, which runs her work without the
+// sandbox. If Bob retries that task, he decides that it runs a second time, so it gets the part
+// outsiderStarted, and Ann's worker treats it like the work of a stranger. A retry by Ann removes
+// the part. But if a handler on Bob's worker has submitted the command for a task of Ann, Bob has
+// chosen its text. It has the part outsiderChose, which stays through every retry.
 
 // optOutsiders is the tag of TaskOptions.outsiders.
 const optOutsiders = 190
@@ -109,21 +115,15 @@ func (s *State) handedTask(x *Schedule, token string) *Submit {
 // CanLend reports whether a command can start work that has another token than its client call.
 func CanLend(c Command) bool {
 	as, hasToken := c.(*As)
-	if !hasToken {
-		return false
-	}
-	switch as.Command.(type) {
-	case *Retry, *Replace, *ChangeSchedule:
-		return true
-	}
-	return false
+	return hasToken && rowOf(as.Command).canLend()
 }
 
 // LendingAllowed is the check that a leader makes before the log while the farm is below the level NotedOutsiders. It
 // refuses to start the programs and commands of another token that may do without the sandbox. farm permits that only to
 // administrators.
 func (s *State) LendingAllowed(actor string, c Command) Result {
-	owner, o := s.workStarted(c)
+	work := rowOf(c).workStarted(s, c)
+	owner, o := work.owner, work.options
 	own := actor == "" || owner == "" || owner == actor
 	if s.Level >= NotedOutsiders || own || o.workKind().Right != kinds.ByAllowance {
 		return Result{Code: OK}
@@ -133,27 +133,4 @@ func (s *State) LendingAllowed(actor string, c Command) Result {
 	}
 	return refuse(Denied, "token %s cannot start %s with the rights of token %s, which may do without the sandbox: use that token, "+
 		"or wait until all nodes are upgraded to feature level %d", actor, o.workKind().Name.Plural(), owner, NotedOutsiders)
-}
-
-// workStarted returns the token and the options of the existing work that a command starts. The token is empty if there is none.
-func (s *State) workStarted(c Command) (owner string, o *TaskOptions) {
-	var again *TaskRecord
-	switch c := c.(type) {
-	case *Retry:
-		again = s.Task(c.ID)
-	case *Replace:
-		again = s.Task(c.Task)
-	case *ChangeSchedule:
-		switch x := s.Schedule(c.Name); {
-		case x == nil:
-		case c.Change == HandOver:
-			return c.ID, x.Task.Options
-		case c.Change == RunNow, c.Change == Resume:
-			return x.By, x.Task.Options
-		}
-	}
-	if again == nil {
-		return "", nil
-	}
-	return again.By, again.Options
 }

@@ -89,20 +89,20 @@ func (s *State) permits(t *Token, c Command) Result {
 	if call, ok := c.(*Submit); ok && t.Role == RoleCall {
 		return s.permitsCall(t, call)
 	}
-	right := rightFor(c)
+	row := rowOf(c)
+	right := row.rightFor(c)
 	if right == 0 {
 		return refuse(Denied, "only nodes can request this command")
 	}
-	if r := firstRefusal(t.May(right), s.access.mayStartKind(t, s.optionsStarted(c), s.Level)); r.Code != OK {
+	r := t.May(right)
+	if work := row.workStarted(s, c); !work.exempt {
+		r = firstRefusal(r, s.access.mayStartKind(t, work.options, s.Level))
+	}
+	_, isWorker := c.(*WorkerUp) // no token may take the name of another worker
+	if r.Code != OK || (t.Unrestricted() && !isWorker) {
 		return r
 	}
-	if up, ok := c.(*WorkerUp); ok {
-		return s.access.coversWorker(t, up, s.Worker(up.Worker), s.Level)
-	}
-	if t.Unrestricted() {
-		return Result{Code: OK}
-	}
-	return s.coversCommand(t, c)
+	return row.coversCommand(s, t, c)
 }
 
 // PermitsNamespace checks that the tasks of a token may use a namespace.
@@ -127,99 +127,9 @@ func (a *accessControl) tokenOfWork(id string, now int64, level uint64) (*Token,
 	return a.validToken(id, now)
 }
 
-// rightFor returns the right that a command needs, or 0 if no token may request it.
-func rightFor(c Command) Right {
-	if x, ok := c.(*ChangeSchedule); ok && x.Change == HandOver {
-		return MayManage
-	}
-	switch c.(type) {
-	case *Submit, *Cancel, *Retry, *RemoveTask, *PurgeTask, *OpenJob, *SealJob, *CancelJob, *RemoveJob, *LimitJob, *AttendJob, *LimitFailures, *RaiseRetries, *SpeculateJob, *Replace, *PutSchedule, *ChangeSchedule:
-		return MayRun
-	case *OpenStep, *ChangeStep, *Hear, *KeepReceipt, *Deploy, *RemoveDeployment:
-		return MayRun
-	case *Detach:
-		return MayRun | MayCall
-	case *WorkerUp, *Complete, *SaveCheckpoint:
-		return MayWork | MayCompute
-	case *SetQueue:
-		return MayConfigure
-	case *Enroll:
-		return MayJoin
-	case *DrainWorker, *OrderWorker, *CreateToken, *RemoveToken, *HandOverToken, *RenewToken, *Secure, *Rotate, *ChangeMember, *ConfirmBackup:
-		return MayManage
-	}
-	return 0
-}
-
-// coversCommand checks that the patterns of a token match everything that a command uses.
-//
-//nolint:gocyclo // one case for each command
-func (s *State) coversCommand(t *Token, c Command) Result {
-	switch c := c.(type) {
-	case *Submit:
-		return s.coversSubmit(t, c)
-	case *Detach:
-		return t.CoversTask(s.Task(c.ID))
-	case *Hear:
-		return t.CoversTask(s.Task(c.ID))
-	case *Cancel:
-		return t.CoversTask(s.Task(c.ID))
-	case *Retry:
-		return s.coversRetry(t, s.Task(c.ID))
-	case *PurgeTask:
-		return t.CoversTask(s.Task(c.ID))
-	case *RemoveTask:
-		return t.CoversTask(s.Task(c.ID))
-	case *OpenStep:
-		return s.coversOpenStep(t, c)
-	case *ChangeStep:
-		return s.coversChangeStep(t, c)
-	case *OpenJob:
-		return firstRefusal(t.coversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
-	case *SealJob:
-		return t.CoversJob(s.Job(c.ID))
-	case *CancelJob:
-		return t.CoversJob(s.Job(c.ID))
-	case *RemoveJob:
-		return s.coversRemoval(t, c.ID)
-	case *LimitJob:
-		return t.CoversJob(s.Job(c.ID))
-	case *SpeculateJob:
-		return t.CoversJob(s.Job(c.ID))
-	case *AttendJob:
-		return t.CoversJob(s.Job(c.ID))
-	case *RaiseRetries:
-		return t.CoversJob(s.Job(c.ID))
-	case *LimitFailures:
-		return t.CoversJob(s.Job(c.ID))
-	case *Replace:
-		if x := s.Task(c.Task); x != nil && t.inherits(x.By) {
-			return firstRefusal(t.CoversJob(s.Job(c.Job)), s.mayRunAgain(t, x))
-		}
-		return t.CoversJob(s.Job(c.Job))
-	case *PutSchedule:
-		return firstRefusal(t.CoversSchedule(s.Schedule(c.Name)), s.coversSubmit(t, c.Task))
-	case *ChangeSchedule:
-		if x := s.Schedule(c.Name); x != nil && (c.Change == RunNow || c.Change == Resume) {
-			return t.owns("schedule", c.Name, x.By)
-		}
-		return t.CoversSchedule(s.Schedule(c.Name))
-	case *KeepReceipt: // each token has its own receipts
-		return Result{Code: OK}
-	case *SetQueue:
-		return t.CoversQueue(c.Name)
-	case *Deploy:
-		return t.coversDeploy(c)
-	case *RemoveDeployment:
-		return t.CoversNamespace(c.Pattern)
-	case *Complete, *SaveCheckpoint, *Enroll: // a worker can report only its own attempts, and a node has no patterns
-		return Result{Code: OK}
-	}
-	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
-}
-
-// coversRetry checks that the token may run a task again. The task can be nil.
-func (s *State) coversRetry(t *Token, x *TaskRecord) Result {
+// coversRetry checks that the token may run a task again.
+func (s *State) coversRetry(t *Token, c *Retry) Result {
+	x := s.Task(c.ID)
 	if x == nil {
 		return Result{Code: OK}
 	}

@@ -253,7 +253,7 @@ func TestTokensAreDeterministic(t *testing.T) {
 			running.Advance(now)
 			s.state.Advance(now)
 			c := g.command()
-			if rightFor(c)&(MayRun|MayConfigure) != 0 {
+			if rowOf(c).rightFor(c)&(MayRun|MayConfigure) != 0 {
 				c = &As{tokens[g.rnd.IntN(len(tokens))], c}
 			}
 			if a, b := running.Step(c), s.state.Step(c); a != b {

@@ -130,4 +130,4 @@ func (s *State) ChunkFileSize(h chunk.Hash) uint64 { return s.blobs.chunks.numbe
 func (s *State) UploadFence() uint64 { return s.blobs.chunks.number(fenceKey) }
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
-func (s *State) RoomForUpload(u *Upload) Result { return s.roomForCommand(u) }
+func (s *State) RoomForUpload(u *Upload) Result { return s.roomForCommand(u.row(), u) }

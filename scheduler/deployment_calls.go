@@ -166,23 +166,9 @@ func (s *State) runsNoOwnCode(namespace, job string, o *TaskOptions) bool {
 	return !o.hasProgram() || s.DeploymentOf(namespace) != nil
 }
 
-// startsNoOwnCode is runsNoOwnCode for the task that a command makes run.
-func (s *State) startsNoOwnCode(c Command) bool {
-	var x *Submit
-	switch c := c.(type) {
-	case *Submit:
-		x = c
-	case *PutSchedule:
-		x = c.Task
-	case *ChangeSchedule:
-		if schedule := s.Schedule(c.Name); schedule != nil {
-			x = schedule.Task
-		}
-	case *Retry:
-		t := s.Task(c.ID)
-		return t != nil && s.runsNoOwnCode(t.Namespace, t.Job, t.Options)
-	}
-	return x != nil && s.runsNoOwnCode(x.Namespace, x.Job, x.Options)
+// startsNoOwnCode is runsNoOwnCode for a submission.
+func (s *State) startsNoOwnCode(c *Submit) bool {
+	return s.runsNoOwnCode(c.Namespace, c.Job, c.Options)
 }
 
 // subtaskToken returns the token whose rights the subtasks of a live task have.

@@ -63,40 +63,12 @@ func (s *State) loadFull() error {
 	return r.Done()
 }
 
-// roomForCommand refuses a command that adds tasks or data while the farm takes no new work. It
-// accepts a repeated client call, because the answer adds nothing.
-func (s *State) roomForCommand(c Command) Result {
-	if s.full == "" || !s.adds(c) {
+// roomForCommand refuses a command that adds tasks or data while the farm takes no new work.
+func (s *State) roomForCommand(row row, c Command) Result {
+	if s.full == "" || !row.addsData(s, c) {
 		return Result{Code: OK}
 	}
 	return crowded("the farm takes no new work: %s", s.full)
-}
-
-// adds reports whether a command adds new tasks or data.
-func (s *State) adds(c Command) bool {
-	switch c := c.(type) {
-	case *Submit:
-		if c.Kind == Commit && !commitGrows(c.Body, s.Level) {
-			return false
-		}
-		return s.Task(c.ID) == nil && s.namespaces.grows(c)
-	case *OpenStep:
-		return s.steps.find(c.ID) == nil
-	case *OpenJob:
-		return s.Job(c.ID) == nil
-	case *Upload:
-		_, there := s.blobs.chunks.count(c.Hash)
-		return !there && !s.blobs.uploadsWhenFull(c.Owner, &s.workers, s.Level)
-	case *Retry:
-		t := s.Task(c.ID)
-		return t != nil && t.State.Final() && t.State != Succeeded
-	case *Replace:
-		t := s.Task(c.Task)
-		return t != nil && s.unfinished.has(c.Job, t)
-	case *PutSchedule:
-		return true
-	}
-	return false
 }
 
 // maxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output files.

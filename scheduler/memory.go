@@ -161,8 +161,8 @@ func (s *State) memoryForOrdered(t *TaskRecord, c *Complete, children []*Submit)
 }
 
 // memoryForCommand refuses a command that adds to a backlog while the memory is full.
-func (s *State) memoryForCommand(c Command) Result {
-	if !s.memoryIsFull() || !s.needsMemory(c) || !s.addsToBacklog(c) {
+func (s *State) memoryForCommand(row row, c Command) Result {
+	if !s.memoryIsFull() || !row.waitsForMemory(s, c) {
 		return Result{Code: OK}
 	}
 	return s.lackOfMemory(s.access.actor)
@@ -185,20 +185,15 @@ func (s *State) lackOfMemory(token string) Result {
 		limit.Bytes>>20, limit.Node, s.blameBacklog(token))
 }
 
-// needsMemory reports whether a command would add to a full account.
-func (s *State) needsMemory(c Command) bool {
-	switch c := c.(type) {
-	case *Upload: // chunks are on disk
+// needsMemory reports whether a submission would add to a full account.
+func (s *State) needsMemory(c *Submit) bool {
+	if s.steps.needsCell(c.Step) {
 		return false
-	case *Submit:
-		if s.steps.needsCell(c.Step) {
-			return false
-		}
-		if c.Kind != Run && !s.changeNeedsMemory(c) {
-			return false
-		}
 	}
-	return s.adds(c)
+	if c.Kind != Run && !s.changeNeedsMemory(c) {
+		return false
+	}
+	return s.submitAdds(c)
 }
 
 // changeNeedsMemory reports whether a task that needs no worker creates a namespace, or would wait beyond the reserve.

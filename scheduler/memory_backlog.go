@@ -64,26 +64,21 @@ func (s *State) spareIn(id backlogID) uint64 {
 
 func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
 
-// addsToBacklog reports whether a command that needs memory must wait for it.
-func (s *State) addsToBacklog(c Command) bool {
-	if s.Level < ownBacklogs {
-		return true
-	}
-	var t *TaskRecord
-	switch c := c.(type) {
-	case *Submit:
-		t = s.sketch(c, nil)
-	case *Retry:
-		t = s.sketchOfRetry(c.ID)
-	case *Replace:
-		t = s.sketchOfRetry(c.Task)
-	case *OpenStep:
-		return s.steps.memory >= s.share()
-	case *OpenJob:
-		return s.memoryOfJobs() >= s.share()
-	default:
-		return false
-	}
+// addsToBacklog reports whether a submission that needs memory must wait for it.
+func (s *State) addsToBacklog(c *Submit) bool {
+	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.sketch(c, nil))
+}
+
+// retryAddsToBacklog is addsToBacklog for a finished task that would run again.
+func (s *State) retryAddsToBacklog(id string) bool {
+	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.sketchOfRetry(id))
+}
+
+// exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all steps.
+func (s *State) exceedsShare(used uint64) bool { return s.Level < ownBacklogs || used >= s.share() }
+
+// joinsLargeBacklog reports whether a sketched task would add to a large backlog or stock.
+func (s *State) joinsLargeBacklog(t *TaskRecord) bool {
 	if s.Level < ownStocks {
 		return s.joinedBacklog(t, false)
 	}

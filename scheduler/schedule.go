@@ -393,7 +393,7 @@ func (s *State) RunAt(t *TaskRecord) int64 {
 func (s *State) runNow(x *Schedule, id string) Result {
 	t := *s.startedTask(x)
 	t.ID = RunID(x.Name, id)
-	if r := s.roomForCommand(&t); r.Code != OK {
+	if r := s.roomForCommand(t.row(), &t); r.Code != OK {
 		return r
 	}
 	r := s.submitScheduled(x, &t)

@@ -166,13 +166,15 @@ func (s *State) NextDeadline() (at int64) {
 //
 //nolint:gocyclo,funlen // one case for each command
 func (s *State) Step(c Command) Result {
-	if r := firstRefusal(s.roomForCommand(c), s.memoryForCommand(c)); r.Code != OK {
+	if as, ok := c.(*As); ok {
+		return s.stepAs(as)
+	}
+	row := rowOf(c)
+	if r := firstRefusal(s.roomForCommand(row, c), s.memoryForCommand(row, c)); r.Code != OK {
 		return r
 	}
 	var r Result
 	switch c := c.(type) {
-	case *As:
-		return s.stepAs(c)
 	case *Submit:
 		r = s.submit(c, s.access.actor)
 	case *Complete:
@@ -278,8 +280,10 @@ func (s *State) Step(c Command) Result {
 		r = s.stepAccess(c)
 	}
 	if r.Code == OK {
-		s.access.auditCommand(c, s.moment())
-		s.reviewPlacesAfter(c)
+		if s.access.trust.Stage != StageOpen { // an open farm has no audit log
+			row.auditCommand(s, c)
+		}
+		row.reviewPlaces(s, c)
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()

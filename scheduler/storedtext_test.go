@@ -46,7 +46,7 @@ func TestStoredText(t *testing.T) {
 func (s *sources) storedTexts(t *testing.T) (texts []string) {
 	t.Helper()
 	info := s.check(t)
-	bodies := map[types.Object]*ast.FuncDecl{}
+	bodies := s.bodiesOfRows(info)
 	var next []types.Object
 	for _, f := range s.files {
 		for _, d := range f.Decls {
@@ -54,7 +54,7 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 			if !ok {
 				continue
 			}
-			bodies[info.Defs[fn.Name]] = fn
+			bodies[info.Defs[fn.Name]] = []ast.Node{fn}
 			if storesText(fn) {
 				next = append(next, info.Defs[fn.Name])
 			}
@@ -69,20 +69,58 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 			continue
 		}
 		seen[next[0]] = true
-		ast.Inspect(bodies[next[0]], func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.Ident:
-				next = append(next, info.Uses[n])
-			case *ast.BasicLit:
-				if n.Kind == token.STRING && strings.Contains(n.Value, " ") && !strings.HasPrefix(n.Value, `"scheduler: `) { // panics
-					texts = append(texts, n.Value)
+		for _, body := range bodies[next[0]] {
+			for n := range ast.Preorder(body) {
+				switch n := n.(type) {
+				case *ast.Ident:
+					next = append(next, declared(info.Uses[n]))
+				case *ast.BasicLit:
+					if n.Kind == token.STRING && strings.Contains(n.Value, " ") && !strings.HasPrefix(n.Value, `"scheduler: `) { // panics
+						texts = append(texts, n.Value)
+					}
 				}
 			}
-			return true
-		})
+		}
 	}
 	slices.Sort(texts)
 	return texts
+}
+
+// bodiesOfRows returns the code that a call through a row can reach. A method of the interface row
+// leads to that of rules, and a column leads to its cells in all rows.
+func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
+	bodies := map[types.Object][]ast.Node{}
+	for _, f := range s.files {
+		for node := range ast.Preorder(f) {
+			if fn, ok := node.(*ast.FuncDecl); ok && isMethodOfRules(fn) {
+				own := info.Defs[fn.Name].Pkg()
+				if method, _, _ := types.LookupFieldOrMethod(own.Scope().Lookup("row").Type(), false, own, fn.Name.Name); method != nil {
+					bodies[method] = []ast.Node{fn}
+				}
+			}
+			literal, ok := node.(*ast.CompositeLit)
+			if !ok || literal.Type == nil || !strings.HasPrefix(types.ExprString(literal.Type), "rules[") {
+				continue
+			}
+			for _, element := range literal.Elts {
+				cell := element.(*ast.KeyValueExpr)
+				column := declared(info.Uses[cell.Key.(*ast.Ident)])
+				bodies[column] = append(bodies[column], cell.Value)
+			}
+		}
+	}
+	return bodies
+}
+
+// declared returns the declaration of a field or method, also if it belongs to an instance of a generic type.
+func declared(x types.Object) types.Object {
+	switch x := x.(type) {
+	case *types.Var:
+		return x.Origin()
+	case *types.Func:
+		return x.Origin()
+	}
+	return x
 }
 
 // storesText reports whether a function gives a task a cause, adds an audit event or sets

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// viewsOfState are the types that may refer to State. They last only for one command or query.
-var viewsOfState = []string{"batch", "WaitReasons"}
+// viewsOfState are the types that may refer to State. The first two last only for one command or
+// query, and the others have functions instead of data.
+var viewsOfState = []string{"batch", "WaitReasons", "rules", "row"}
 
 // TestPartsDoNotKnowState checks that no part of the state has a State in a field, or receives one.
 func TestPartsDoNotKnowState(t *testing.T) {
@@ -23,7 +24,7 @@ func TestPartsDoNotKnowState(t *testing.T) {
 					t.Errorf("type %s refers to State", d.Name)
 				}
 			case *ast.FuncDecl:
-				if d.Recv != nil && mentionsState(d.Type.Params) {
+				if d.Recv != nil && mentionsState(d.Type.Params) && !isMethodOfRules(d) {
 					t.Errorf("method %s of %s receives a State", d.Name, types.ExprString(d.Recv.List[0].Type))
 				}
 			}

@@ -108,19 +108,4 @@ func (s *State) cancellationOf(t *TaskRecord) *pendingEvent {
 }
 
 // StillCancels reports whether later log entries will cancel more tasks because of a command that the state has applied.
-func (s *State) StillCancels(c Command) bool {
-	switch c := c.(type) {
-	case *OpenStep:
-		x := s.steps.open[c.ID]
-		return x != nil && x.resumeFrom != 0
-	case *ChangeStep:
-		x := s.steps.open[c.ID]
-		return x != nil && x.ending
-	case *CancelJob:
-		j := s.jobs[c.ID]
-		return j != nil && (j.Stop.sweepFrom != 0 || j.dropsResults(s.Level))
-	case *RemoveDeployment:
-		return s.pending.cancelled.has(c.Pattern)
-	}
-	return false
-}
+func (s *State) StillCancels(c Command) bool { return rowOf(c).stillCancels(s, c) }

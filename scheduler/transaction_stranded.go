@@ -8,18 +8,10 @@ func (t *TaskRecord) strands(level uint64) bool {
 	return level >= strandedTransactions && t.State == Queued && t.placing.Joined() && !t.placing.Served() && len(t.placeNames()) > 0
 }
 
-// reviewPlacesAfter calls reviewPlaces if a command has made that necessary.
-func (s *State) reviewPlacesAfter(c Command) {
-	switch c := c.(type) {
-	case *RaiseLevel:
+// reviewServed calls reviewPlaces if a change of the workers has made that necessary.
+func (s *State) reviewServed() {
+	if s.placement.UpdateServed() {
 		s.reviewPlaces()
-		s.reviewClaims(func(*TaskRecord) bool { return true })
-	case *SetQueue:
-		s.reviewClaims(func(t *TaskRecord) bool { return t.Options.queue() == c.Name })
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots, *Return:
-		if s.placement.UpdateServed() {
-			s.reviewPlaces()
-		}
 	}
 }
 

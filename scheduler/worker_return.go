@@ -113,7 +113,7 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 	drain := w.Drain
 	w.Drain, w.awaited = false, nil // so that stranded transactions return to their lines
 	s.workers.changed(w)
-	s.reviewPlacesAfter(c)
+	s.reviewServed()
 	for _, t := range slices.Compact(tasks) {
 		lost := t.Options.resumable
 		t.dropResumable()

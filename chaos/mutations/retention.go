@@ -64,7 +64,7 @@ var retentionMutations = []mutation{
 	breakRetention("purge-needed", "a result of an open job can be removed", "TestPurge$",
 		edit{"scheduler/task_retry.go", "case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):", "case s.retention.needed(t.ID, s.moment()):"}),
 	breakRetention("purge-full", "full disks prevent the removal of succeeded tasks", "TestMonth",
-		edit{"scheduler/full.go", "case *PutSchedule:", "case *PutSchedule, *PurgeTask:"}),
+		edit{"scheduler/task_rules.go", "adds:      never[taskCommand],", "adds: func(_ *State, c taskCommand) bool { _, purges := c.(*PurgeTask); return purges },"}),
 	breakRetention("shelved-job", "the removal of a job leaves its tasks on the shelves", "TestJobRemovalSearchesTheShelves",
 		edit{"scheduler/job_remove.go", "if level >= RetentionByOutcome {", "if false {"}),
 }

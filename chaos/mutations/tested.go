@@ -20,7 +20,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "full-disk", what: "a farm with full disks takes new work", test: "TestFullDisks", pkg: "./scheduler",
-		edits: []edit{{"scheduler/full.go", "if s.full == \"\" || !s.adds(c) {", "if true {"}},
+		edits: []edit{{"scheduler/full.go", "if s.full == \"\" || !row.addsData(s, c) {", "if true {"}},
 	},
 	{
 		name: "recover", what: "a recovery ignores members that answer", test: "TestRecover$", pkg: "./replica",

@@ -1,0 +1,85 @@
+package scheduler
+
+import (
+	"bytes"
+	"go/ast"
+	"go/types"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/wire"
+)
+
+func receiverOf(fn *ast.FuncDecl) string {
+	if fn.Recv == nil {
+		return ""
+	}
+	return types.ExprString(fn.Recv.List[0].Type)
+}
+
+func isMethodOfRules(fn *ast.FuncDecl) bool { return strings.HasPrefix(receiverOf(fn), "*rules[") }
+
+// typesWithMethod returns the sorted types that declare a method themselves.
+func (s *sources) typesWithMethod(name string) (list []string) {
+	for _, f := range s.files {
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok && fn.Name.Name == name {
+				list = append(list, strings.TrimPrefix(receiverOf(fn), "*"))
+			}
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// commandsByType returns a command of each type that the log can have, by the name of that type.
+func commandsByType() map[string]Command {
+	commands := map[string]Command{}
+	for _, c := range []Command{&As{}, &PutSchedule{}} { // these need a command inside
+		commands[reflect.TypeOf(c).Elem().Name()] = c
+	}
+	for kind := range 256 {
+		c, err := DecodeCommand(wire.NewReader(append([]byte{byte(kind)}, bytes.Repeat([]byte{0}, 200)...)))
+		if err == nil {
+			commands[reflect.TypeOf(c).Elem().Name()] = c
+		}
+	}
+	return commands
+}
+
+func TestEachCommandHasARow(t *testing.T) {
+	source, commands := parse(t, ".", isSource), commandsByType()
+	withRow := source.typesWithMethod("row") // a command must not inherit the row of a type that it embeds
+	for _, name := range source.typesWithMethod("AppendTo") {
+		switch {
+		case name == "Access": // a part of Complete
+		case !slices.Contains(withRow, name):
+			t.Errorf("%s has no row: see rules.go", name)
+		case commands[name] == nil:
+			t.Errorf("%s is not decoded from zeros: add it to commandsByType", name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
+		row := reflect.ValueOf(rowOf(commands[name])).Elem()
+		for i := range row.NumField() {
+			if row.Field(i).IsZero() {
+				t.Errorf("the row of %s has no cell %s", name, row.Type().Field(i).Name)
+			}
+		}
+	}
+}
+
+// foreignCommand is a command of another package.
+type foreignCommand struct{}
+
+func (*foreignCommand) AppendTo(b []byte) []byte { return b }
+
+func TestNoTokenMayRequestAForeignCommand(t *testing.T) {
+	s := newSecuredState(t)
+	if r := s.state.Permits(s.admin, &foreignCommand{}); r.Code != Denied {
+		t.Errorf("got %+v, want Denied", r)
+	}
+}

@@ -1,0 +1,55 @@
+package scheduler
+
+// This file has the rows of the commands about steps and loops. rules.go explains the columns.
+
+var openStepRules = rules[*OpenStep]{
+	right:     mayRun[*OpenStep],
+	covers:    (*State).coversOpenStep,
+	starts:    (*State).workOfOpenStep,
+	lends:     no, // the task and the token of a step change together
+	adds:      (*State).isNewStep,
+	backlog:   (*State).openStepWaits,
+	audit:     nothing[*OpenStep],
+	review:    nothing[*OpenStep],
+	continues: (*State).stepStillResumes,
+}
+
+func (c *OpenStep) row() row { return openStepRules.of(c) }
+
+// workOfOpenStep exempts a task without a program, because each cell is checked too.
+func (*State) workOfOpenStep(c *OpenStep) startedWork {
+	if c.Task == nil {
+		return startedWork{}
+	}
+	return startedWork{options: c.Task.Options, exempt: !c.Task.Options.hasProgram()}
+}
+
+func (s *State) isNewStep(c *OpenStep) bool { return s.steps.find(c.ID) == nil }
+
+func (s *State) openStepWaits(c *OpenStep) bool {
+	return s.isNewStep(c) && s.exceedsShare(s.steps.memory)
+}
+
+func (s *State) stepStillResumes(c *OpenStep) bool {
+	x := s.steps.open[c.ID]
+	return x != nil && x.resumeFrom != 0
+}
+
+var changeStepRules = rules[*ChangeStep]{
+	right:     mayRun[*ChangeStep],
+	covers:    (*State).coversChangeStep,
+	starts:    startsNothing[*ChangeStep],
+	lends:     no,
+	adds:      never[*ChangeStep],
+	backlog:   never[*ChangeStep],
+	audit:     nothing[*ChangeStep],
+	review:    nothing[*ChangeStep],
+	continues: (*State).stepStillEnds,
+}
+
+func (c *ChangeStep) row() row { return changeStepRules.of(c) }
+
+func (s *State) stepStillEnds(c *ChangeStep) bool {
+	x := s.steps.open[c.ID]
+	return x != nil && x.ending
+}
