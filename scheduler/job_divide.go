@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"math"
 	"strings"
 
 	"farm/internal/wire"
@@ -10,7 +9,7 @@ import (
 // A task of a map has many inputs, but the fate of one input must not depend on the others. If an
 // attempt cannot give each input its own outcome, for example because its process ran out of
 // memory, the task is divided. It keeps its first inputs, and new tasks get the others. The attempt
-// has no effect, and uses no retry.
+// has no effect, and uses no retry. job_place.go explains when the parts start.
 //
 // The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
 
@@ -108,9 +107,7 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	j.Total += uint64(len(parts) - 1)
 	s.touchJob(j)
 	s.requeue(t)
-	if t.Priority < math.MaxInt32 {
-		t.Priority++ // the inputs have had their turn, and must not wait behind the rest of the job
-	}
+	t.Priority = s.hurriedPriority(t)
 	s.setBody(t, parts[0].Body)
 	if t.span().Count > 0 {
 		t.Options.Span = parts[0].Span
@@ -125,6 +122,7 @@ func (s *State) addParts(t *TaskRecord, parts []Part, priority int32) {
 	for _, p := range parts {
 		n := s.copyTask(t, p.ID, p.Body)
 		n.Priority = priority
+		s.inheritPlace(n, t, p.Span.First)
 		if t.span().Count > 0 {
 			n.Options.Span = p.Span
 		}

@@ -10,6 +10,7 @@ import (
 //
 // New tasks get the first results. The task itself keeps the last ones, because the farm keeps the results for as long as
 // it is live. It moves behind the new tasks, and so do the later fold tasks of the job.
+// All of them keep their places in the wait for a worker, see job_place.go.
 
 // MaxVainFolds is the number of results for which a fold can fail before its first success.
 const MaxVainFolds = 1000
@@ -73,10 +74,13 @@ func (s *State) divideFold(t *TaskRecord, c *Complete, parts []Part) {
 	j.Folds += uint64(len(parts) - 1)
 	s.touchJob(j)
 	for _, p := range parts[1:] {
-		s.addTask(s.copyTask(t, p.ID, p.Body))
+		n := s.copyTask(t, p.ID, p.Body)
+		s.inheritPlace(n, t, 0)
+		s.addTask(n)
 	}
 	for _, x := range behind {
 		s.dequeue(x)
+		s.inheritPlace(x, x, 0) // the new Order only moves it within its line
 		s.renew(x)
 		s.touch(x)
 		s.enqueue(x)

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"math"
 	"slices"
 
 	"farm/internal/wire"
@@ -25,8 +24,8 @@ type Yield struct {
 	Unstarted uint32
 	// Parts begins with the task itself, which keeps the started inputs.
 	Parts []Part
-	// Hurries raises the priority of the new tasks, whose inputs have had their turn. It is false
-	// when such a task yields again, or a slow job would climb above all other work.
+	// Hurries raises the priority of the new tasks below the level keptPlaces. It is false when such
+	// a task yields again, or a slow job would climb above all other work.
 	Hurries bool
 }
 
@@ -79,8 +78,8 @@ func (s *State) yield(t *TaskRecord, y *Yield) {
 	j.Total += uint64(len(others))
 	s.touchJob(j)
 	priority := t.Priority
-	if y.Hurries && priority < math.MaxInt32 {
-		priority++
+	if y.Hurries {
+		priority = s.hurriedPriority(t)
 	}
 	s.addParts(t, others, priority)
 }

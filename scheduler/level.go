@@ -339,6 +339,10 @@ const (
 	distinctFolds = 9
 	// distinctReplacements is the level from which the retry of a job never adopts an earlier task. See job_retry.go.
 	distinctReplacements = 9
+
+	// keptPlaces is the level from which the parts of a task keep its priority and its place. See
+	// job_place.go.
+	keptPlaces = 10
 )
 
 // RaiseLevel raises the feature level.

@@ -67,6 +67,9 @@ func (o *TaskOptions) footprint() int {
 	if o.step != nil {
 		n += partMemory + textMemory(o.step.id)
 	}
+	if o.place != nil {
+		n += elementMemory
+	}
 	if o.Fingerprint != nil {
 		n += partMemory
 	}

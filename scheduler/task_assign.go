@@ -60,7 +60,7 @@ func (s *State) limitsOf(t *TaskRecord) placement.Demand {
 }
 
 // addCandidate lets a task start as soon as a worker and the limits allow it.
-func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.Priority, t.Order) }
+func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.Priority, t.place()) }
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {

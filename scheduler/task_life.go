@@ -320,6 +320,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.otherTimers.remove(t)
 	s.endCall(t)
 	t.dropSetbacks()
+	t.dropPlace()
 	s.memory.waits.remove(t)
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {

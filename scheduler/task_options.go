@@ -81,6 +81,7 @@ const (
 	optStep        = 205
 	optUnordered   = 206
 	optDuplicates  = 210
+	optPlace       = 220
 	optReuseTerms  = 225
 	optRace        = 240
 	optNewest      = optRace
@@ -184,6 +185,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	o.writeOfMessage(w)
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
+	}
+	if o.place != nil {
+		w.put(optPlace, o.place.append(w.scratch[:0]))
 	}
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
 		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))

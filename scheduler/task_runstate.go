@@ -29,6 +29,7 @@ type runState struct {
 	race           *race           // see task_second.go
 	tie            *tie            // see task_ties.go
 	step           *stepLink       // see steps_tasks.go
+	place          *keptPlace      // see job_place.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined       *confinement    // see access_confinement.go
 	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
@@ -111,6 +112,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.sentUnordered = true
 	case optStep:
 		o.step = readStepLink(r)
+	case optPlace:
+		o.place = readKeptPlace(r)
 	case optTie:
 		o.tie = readTie(r)
 	case optRanVersion:
@@ -129,7 +132,7 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 func (o *runState) none() bool {
 	explains := o.ranVersion != 0 || o.sentFrom != "" || o.timerRemark != nil || o.duplicates != nil
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
-	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed
+	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil
 }

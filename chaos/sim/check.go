@@ -97,6 +97,8 @@ type expectedTask struct {
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
+
+	batchOrder uint64 // of a part: the Order of the batch that has yielded first
 }
 
 // expectedNamespace is the expected content of a namespace, with its history.

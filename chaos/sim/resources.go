@@ -154,7 +154,7 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 	}
 	refilled := map[string][]string{} // the new tasks of each worker
 	for _, e := range effects {
-		if e.Kind == scheduler.Assigned && startsBefore(e.Task, large) {
+		if e.Kind == scheduler.Assigned && c.startsBefore(e.Task, large) {
 			return
 		} else if e.Kind == scheduler.Assigned && hinders(e.Task) {
 			refilled[e.Worker] = append(refilled[e.Worker], e.Task.ID)
@@ -189,11 +189,11 @@ func (c *checker) checkPassing(effects []scheduler.Effect) {
 }
 
 // startsBefore compares two waiting tasks. No plan states a priority, but farm raises some, as for subtasks in a full farm.
-func startsBefore(t, other *scheduler.TaskRecord) bool {
+func (c *checker) startsBefore(t, other *scheduler.TaskRecord) bool {
 	if t.Priority != other.Priority {
 		return t.Priority > other.Priority
 	}
-	return t.Order < other.Order
+	return c.placeOf(t) < c.placeOf(other)
 }
 
 // oldestWithRequirement returns the oldest queued task with requirements and the highest priority, if only capacity keeps it
@@ -211,7 +211,7 @@ func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 		if t.Namespace == "" && !t.IsTransaction() && t.NotBefore <= c.clock && t.Awaits() == nil && k.key == "" && !q.paused && q.most == 0 && q.every.Count == 0 && c.jobLimit(k) == 0 {
 			k.waitingAfter = t.Attempt + 1
 		}
-		if oldest == nil || startsBefore(t, oldest) {
+		if oldest == nil || c.startsBefore(t, oldest) {
 			oldest, waited = t, before > 0 && before == k.waitingAfter
 		}
 	}
@@ -219,7 +219,7 @@ func (c *checker) oldestWithRequirement() *scheduler.TaskRecord {
 		return nil
 	}
 	for _, k := range c.tasks { // the order does not matter
-		if k.key != "" && k.final == 0 && k.current == nil && startsBefore(c.state.Task(k.id), oldest) {
+		if k.key != "" && k.final == 0 && k.current == nil && c.startsBefore(c.state.Task(k.id), oldest) {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +14,9 @@ import (
 // opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal with
 // this operation counts inputs instead of tasks.
 const opBatch = "batch"
+
+// keptPlaces is the level from which parts keep the priority and the place of their batch.
+const keptPlaces = 10
 
 // makeBatch gives the submission of a map's task its inputs.
 func (e *Event) makeBatch(c *scheduler.Submit) {
@@ -61,13 +65,22 @@ func (c *checker) followBatch(k *expectedTask, x *scheduler.Complete) {
 		if c.state.Task(id) == nil {
 			break
 		}
+		if got := c.state.Task(id).Priority; got != t.Priority && c.state.Level >= keptPlaces {
+			c.w.fail("job", "part %s has the priority %d, and its batch %d", id, got, t.Priority)
+		}
 		body := c.state.Task(id).ReadBody()
 		c.addSubmitted(&scheduler.Submit{ID: id, Job: k.job, Kind: scheduler.Run, Body: body, Awaited: k.awaited})
+		c.tasks[id].batchOrder = c.placeOf(t)
 		next += inputsIn(body)
 	}
 	if next != end {
 		c.w.fail("job", "the parts of batch %s end before input %d, want %d", k.id, next, end)
 	}
+}
+
+// placeOf returns the Order with which a task waits for a worker. A part has that of its batch.
+func (c *checker) placeOf(t *scheduler.TaskRecord) uint64 {
+	return cmp.Or(c.tasks[t.ID].batchOrder, t.Order)
 }
 
 // sealCommand returns the command of a seal event.

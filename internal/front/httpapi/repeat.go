@@ -102,7 +102,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	if existing == nil {
 		return done, err
 	}
-	if spec.Call != "" { // the priority of a task rises each time that farm divides it
+	if spec.Call != "" { // below level 10, each division raises the priority of a task
 		existing.Priority = min(existing.Priority, spec.Priority)
 	}
 	mayRaise := !keyed && job.State == "cancelled"

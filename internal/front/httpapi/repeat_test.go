@@ -74,7 +74,7 @@ func Add(n int) []int { all = append(all, n); return all }`
 	u.send("POST jobs/short/retry", `{"retries":1}`, 409, "with the field id")
 	u.send("POST jobs?wait=2m", cell(source, `"id":"short","call":"Work","inputs":[2]`, higher), 201, `"state":"succeeded"`)
 
-	// farm divides this batch, which raises the priority of its first task.
+	// farm divides this batch, and the request still repeats the job.
 	const fatal = `import "os"
 func F(n int) int { if n == 1 { os.Exit(1) }; return n }`
 	must(u.farm.Map(tasks.Map{ID: "divided", Source: fatal, Call: "F", Chunk: 2, Retries: 1, Backoff: -1}, tasks.Values([]int{1, 2})).Submit(t.Context()))(t)

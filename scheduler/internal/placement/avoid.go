@@ -179,7 +179,7 @@ func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
 		p.move(t, to)
 	}
 	for _, t := range slices.Backward(candidates) {
-		p.Enqueue(t, t.priority, t.order)
+		p.Enqueue(t, t.priority, t.place)
 	}
 }
 

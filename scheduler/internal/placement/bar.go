@@ -56,7 +56,7 @@ func (p *Placement) move(t *Task, to *bucket) {
 	to.tasks++
 	from.tasks--
 	if candidate {
-		p.Enqueue(t, t.priority, t.order)
+		p.Enqueue(t, t.priority, t.place)
 	}
 	p.removeEmptyBucket(from)
 }

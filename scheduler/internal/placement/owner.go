@@ -150,10 +150,10 @@ func (t *Task) turnBefore(o *Task) bool {
 	if mine.running != other.running {
 		return mine.running < other.running
 	}
-	if x, y := max(mine.Served, t.order), max(other.Served, o.order); x != y {
+	if x, y := max(mine.Served, t.place.Order), max(other.Served, o.place.Order); x != y {
 		return x < y
 	}
-	return t.order < o.order
+	return t.place.before(o.place)
 }
 
 // nextOf returns the candidate with a priority that would be next if an owner were alone, or nil.

@@ -16,7 +16,7 @@ func addWorker(p *Placement, id string, c Capacity, has ...string) *Worker {
 func addTask(p *Placement, order uint64, d Demand) *Task {
 	t := &Task{}
 	p.Join(t, d)
-	p.Enqueue(t, 0, order)
+	p.Enqueue(t, 0, Place{Order: order})
 	return t
 }
 
@@ -166,7 +166,7 @@ func TestNoAllocations(t *testing.T) {
 		var x Task
 		n := testing.AllocsPerRun(100, func() {
 			p.Join(&x, d)
-			p.Enqueue(&x, 0, 1)
+			p.Enqueue(&x, 0, Place{Order: 1})
 			b := Booking{Task: &x, Worker: p.Take(p.Next(true), Preference{})}
 			p.Book(b)
 			p.Release(b, 1)

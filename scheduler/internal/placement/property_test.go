@@ -211,7 +211,7 @@ func (d *driver) join(t *modelTask) {
 
 func (d *driver) enqueue(t *modelTask) {
 	t.candidate = true
-	d.p.Enqueue(&t.task, t.priority, t.order)
+	d.p.Enqueue(&t.task, t.priority, Place{Order: t.order})
 }
 
 func (d *driver) setDeferred(t *modelTask, to bool) {

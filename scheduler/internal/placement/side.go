@@ -116,7 +116,7 @@ func (p *Placement) firstWithoutKey(s Side, priority int32) *Task {
 			continue
 		}
 		t := b.best().Task
-		isEarliest := first == nil || t.order < first.order
+		isEarliest := first == nil || t.place.before(first.place)
 		if t.priority == priority && isEarliest && p.isOpen(sub) {
 			first = t
 		}

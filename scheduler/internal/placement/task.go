@@ -8,9 +8,33 @@ type Task struct {
 	Owner any // for the caller, which gets the Task back from Next
 
 	bucket    *bucket // nil unless it has joined
-	order     uint64  // as given to Enqueue, like priority
+	place     Place   // as given to Enqueue, like priority
 	priority  int32
 	heapIndex heap.Position // in bucket.candidates
+}
+
+// Place is the position of a candidate among those with its priority. Lower numbers come first.
+type Place struct {
+	Order uint64 // of the submission, which the parts of a divided task share
+	Part  *Part  // nil comes before all parts; a pointer takes less memory
+}
+
+// Part orders the candidates that have the same Place.Order.
+type Part struct {
+	Position uint64
+	Serial   uint64 // decides among equal positions, which the shape of a heap must never do
+}
+
+func (p Place) before(o Place) bool {
+	switch {
+	case p.Order != o.Order:
+		return p.Order < o.Order
+	case p.Part == nil || o.Part == nil:
+		return o.Part != nil
+	case p.Part.Position != o.Part.Position:
+		return p.Part.Position < o.Part.Position
+	}
+	return p.Part.Serial < o.Part.Serial
 }
 
 // Demand describes where a task can run and which limits apply to it.
@@ -99,12 +123,12 @@ func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 // for the heap, in many packages.
 type candidate struct{ Task *Task }
 
-// Before orders candidates by priority, then by submission.
+// Before orders candidates by priority, then by place.
 func (c candidate) Before(o candidate) bool {
 	if c.Task.priority != o.Task.priority {
 		return c.Task.priority > o.Task.priority
 	}
-	return c.Task.order < o.Task.order
+	return c.Task.place.before(o.Task.place)
 }
 
 func (c candidate) Position() *heap.Position { return &c.Task.heapIndex }
@@ -113,9 +137,9 @@ func (c candidate) Position() *heap.Position { return &c.Task.heapIndex }
 func (t *Task) IsCandidate() bool { return t.heapIndex.InHeap() }
 
 // Enqueue makes a task that has joined a candidate. The highest priority starts first, and among
-// equals the lowest order. No two candidates can have the same order.
-func (p *Placement) Enqueue(t *Task, priority int32, order uint64) {
-	t.priority, t.order = priority, order
+// equals the first place. No two candidates can have the same place.
+func (p *Placement) Enqueue(t *Task, priority int32, place Place) {
+	t.priority, t.place = priority, place
 	b := t.bucket
 	p.countWaiting(b, 1)
 	heap.Push(&b.candidates, candidate{t})

@@ -44,10 +44,10 @@ func (b *bucket) before(o *bucket, reservations bool) bool {
 	if b.key.limiter.running != o.key.limiter.running {
 		return b.key.limiter.running < o.key.limiter.running
 	}
-	if x, y := max(b.key.served, mine.order), max(o.key.served, other.order); x != y {
+	if x, y := max(b.key.served, mine.place.Order), max(o.key.served, other.place.Order); x != y {
 		return x < y
 	}
-	return mine.order < other.order
+	return mine.place.before(other.place)
 }
 
 func (b *bucket) turnPosition() *heap.Position { return &b.turnIndex }

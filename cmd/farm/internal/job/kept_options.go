@@ -59,7 +59,7 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 	if o.Backoff == 0 && o.BackoffMax == 0 {      // only tasks that began with retries have the default
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}
-	if o.Call != "" && has.Priority > wants.Priority { // the priority of a task rises each time that farm divides it
+	if o.Call != "" && has.Priority > wants.Priority { // below level 10, each division raises the priority
 		has.Priority = max(has.Priority-mostDivisions(ctx, conn, first.ID), wants.Priority)
 	}
 	flags := has.DifferentFlags(wants)
