@@ -23,13 +23,17 @@ var webOfPages = regexp.MustCompile(`127\.0\.0\.1:750\d`)
 // missingWaits completes a page of release 0.8 that reads an object while a message to it can be due.
 var missingWaits = strings.NewReplacer("\nfarm get order-17 Status", "\neventually settled\nfarm get order-17 Status")
 
+// pageOfFaults kills nodes at random moments, so its output depends on timing. The program brewery
+// of package compat uses the same functions.
+const pageOfFaults = "docs/faults.md"
+
 // manualScripts returns a case for each page of a release that shows commands with their output, and for
 // each of its notebooks.
 func manualScripts(t *testing.T, release *version) map[string]script {
 	scripts := map[string]script{}
 	pages := []string{"README.md"}
 	check(t, fs.WalkDir(os.DirFS(release.source), "docs", func(path string, _ fs.DirEntry, err error) error {
-		if filepath.Ext(path) == ".md" {
+		if filepath.Ext(path) == ".md" && path != pageOfFaults {
 			pages = append(pages, path)
 		}
 		return err
