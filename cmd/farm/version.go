@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/internal/base/zones"
+	"farm/replica"
 )
 
 // version is the version of this build. The linker sets it: -ldflags "-X
@@ -27,15 +28,19 @@ func versionText() string {
 	return "(devel)"
 }
 
+// printVersion prints one line. Scripts take its words by their positions, so new words go to the end.
 func (a *app) printVersion() {
-	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s\n", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())
+	_, level := replica.WorkerLevels()
+	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s feature level %d\n",
+		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), level)
 }
 
 func (a *app) versionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "print the version", UsageText: "farm version",
-		Description: "The line ends with the time zone database that schedules and cells use on this machine. That is the database of " +
-			"the system, unless the built-in one is newer or the system has none. ZONEINFO selects another folder or zip file.",
+		Description: "The line names the time zone database that schedules and cells use on this machine. That is the database of " +
+			"the system, unless the built-in one is newer or the system has none. ZONEINFO selects another folder or zip file. " +
+			"The line ends with the highest feature level that this version supports; \"farm status\" shows the level of a farm.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			a.printVersion()
 			return nil
