@@ -101,8 +101,8 @@ func unpack(t *testing.T, archive, dir string) {
 	if err := untar.Extract(z, dir); err != nil {
 		t.Fatal(err)
 	}
-	// Another process may use the ports of the archived farm.
-	if err := os.Remove(filepath.Join(dir, ".farm", "nodes.json")); err != nil {
+	// Another process may use the ports of the archived farm. Only a local farm has this file.
+	if err := os.RemoveAll(filepath.Join(dir, ".farm", "nodes.json")); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -14,6 +14,7 @@
 //	orchard/  a module with a program that uses the additions of 0.6, and with its test
 //	apiary/   a module with a program that uses the additions of 0.7, and with its test
 //	harbour/  a module with a program that uses the additions of 0.8, and with its test
+//	brewery/  a module with a program that uses the additions of 0.9, and with its test
 //
 // Their data is in testdata/stored, which is a module of its own so that users do not download it:
 //
@@ -32,6 +33,8 @@
 //	0.7-plain.backup  a backup of that farm
 //	0.8-wal.tar.gz    the folder of a killed, secured node with a service for amd64, replies, named timers and steps
 //	0.8-plain.backup  a backup of that farm
+//	0.9-wal.tar.gz    the folder of a killed, secured node with loops, recorded steps, far timers, reads and yielded batches
+//	0.9-plain.backup  a backup of that farm, which also has the chunks of the folder, with an executable for amd64
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.
@@ -39,4 +42,8 @@
 // A new release needs a line in farm/internal/dev/released, its data and backup, a program that uses its
 // additions, and empty lists harmless in api_test.go, needed in names_test.go and corrected in uses_test.go.
 // The tests that build the release before it then leave the gate, in farm/internal/dev/suite.
+//
+// Every clone has the data of all releases, so keep it small. A farm without a program needs about
+// 0.3 MB in each file, and an executable adds 2.5 MB. So store at most one executable, and leave the
+// files of chunks out of the folder's archive, as for 0.9.
 package compat

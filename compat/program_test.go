@@ -112,6 +112,14 @@ func TestHarboursTests(t *testing.T) {
 	goInModule(t, "testdata/harbour", "test", "-count=1", "-vet=off", "./berth")
 }
 
+// A program that uses the additions of release 0.9 does the same.
+func TestBreweryProgram(t *testing.T) { checkProgram(t, "brewery", released.Level9) }
+
+// The test of that program passes with the current farm/farmtest.
+func TestBrewerysTests(t *testing.T) {
+	goInModule(t, "testdata/brewery", "test", "-count=1", "-vet=off", "./vat")
+}
+
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".
 func checkProgram(t *testing.T, name string, r released.Release, flags ...string) {
@@ -128,6 +136,9 @@ func checkProgram(t *testing.T, name string, r released.Release, flags ...string
 		}
 		farm := startDevOf(t, binary, dir, nil, append([]string{"-n", "1"}, flags...)...)
 		cmd := exec.CommandContext(t.Context(), program)
+		if r == released.Level9 { // its program also starts nodes of its own
+			cmd.Args = append(cmd.Args, binary)
+		}
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "FARM_ADDR="+farm.addrs)
 		got, err := cmd.CombinedOutput()
 		if want := readText(t, source, "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {

@@ -1,0 +1,3 @@
+module example.test/brewery
+
+go 1.26
