@@ -19297,6 +19297,9 @@ type Step struct {
 	Active   int64                  `protobuf:"varint,4,opt,name=active,proto3" json:"active,omitempty"` // time of its last event
 	Cells    uint64                 `protobuf:"varint,5,opt,name=cells,proto3" json:"cells,omitempty"`   // unfinished ones, like messages
 	Messages uint64                 `protobuf:"varint,6,opt,name=messages,proto3" json:"messages,omitempty"`
+	// The waiting and failed messages that an undo has met, from feature level 10.
+	RemovedMessages uint64 `protobuf:"varint,14,opt,name=removed_messages,json=removedMessages,proto3" json:"removed_messages,omitempty"` // it restores their senders
+	KeptMessages    uint64 `protobuf:"varint,15,opt,name=kept_messages,json=keptMessages,proto3" json:"kept_messages,omitempty"`
 	// Of a loop.
 	State    string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // as of a task; "cancelled" if it is stopped or undone
 	Rounds   uint64 `protobuf:"varint,8,opt,name=rounds,proto3" json:"rounds,omitempty"`
@@ -19386,6 +19389,20 @@ func (x *Step) GetCells() uint64 {
 func (x *Step) GetMessages() uint64 {
 	if x != nil {
 		return x.Messages
+	}
+	return 0
+}
+
+func (x *Step) GetRemovedMessages() uint64 {
+	if x != nil {
+		return x.RemovedMessages
+	}
+	return 0
+}
+
+func (x *Step) GetKeptMessages() uint64 {
+	if x != nil {
+		return x.KeptMessages
 	}
 	return 0
 }
@@ -21251,14 +21268,16 @@ const file_farm_proto_rawDesc = "" +
 	"\aGetStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adetails\x18\x02 \x01(\bR\adetails\"\v\n" +
-	"\tListLoops\"\xfb\x04\n" +
+	"\tListLoops\"\xcb\x05\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
 	"\x05began\x18\x03 \x01(\x03R\x05began\x12\x16\n" +
 	"\x06active\x18\x04 \x01(\x03R\x06active\x12\x14\n" +
 	"\x05cells\x18\x05 \x01(\x04R\x05cells\x12\x1a\n" +
-	"\bmessages\x18\x06 \x01(\x04R\bmessages\x12\x14\n" +
+	"\bmessages\x18\x06 \x01(\x04R\bmessages\x12)\n" +
+	"\x10removed_messages\x18\x0e \x01(\x04R\x0fremovedMessages\x12#\n" +
+	"\rkept_messages\x18\x0f \x01(\x04R\fkeptMessages\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06rounds\x18\b \x01(\x04R\x06rounds\x12\x12\n" +
 	"\x04done\x18\t \x01(\x04R\x04done\x12\x1a\n" +

@@ -343,6 +343,16 @@ const (
 	// keptPlaces is the level from which the parts of a task keep its priority and its place. See
 	// job_place.go.
 	keptPlaces = 10
+	// orderedMessages is the level from which later tasks do not pass the messages that a step
+	// withholds, and from which these messages record their sender. See task_latecomer.go.
+	orderedMessages = 10
+	// keptMessages is the level from which an undo keeps the messages of senders that it does not
+	// restore. See steps_undo.go.
+	keptMessages = 10
+	// keptResources is the level from which a resumed message keeps its own resources. See steps_resume.go.
+	keptResources = 10
+	// skippedWaves is the level from which a loop passes waves that have no task. See steps_loop.go.
+	skippedWaves = 10
 )
 
 // RaiseLevel raises the feature level.
@@ -386,6 +396,11 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
 		s.retention.beginOutcomes()
+	}
+	if before < skippedWaves && s.Level >= skippedWaves {
+		for _, x := range s.steps.loops { // one may stand still before an empty wave
+			s.steps.changed(x, x.active)
+		}
 	}
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)

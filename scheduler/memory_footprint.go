@@ -70,6 +70,9 @@ func (o *TaskOptions) footprint() int {
 	if o.place != nil {
 		n += elementMemory
 	}
+	if o.sending != nil {
+		n += 2*elementMemory + textMemory(o.sending.from)
+	}
 	if o.Fingerprint != nil {
 		n += partMemory
 	}

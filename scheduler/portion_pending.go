@@ -18,6 +18,7 @@ import (
 //	Le/<number>   an event in ended
 //	Lw/<number>   an event in changed
 //	Lc/<number>   an event in cancelled
+//	Lf/<number>   an event in followed
 type pendingChanges struct {
 	rec      Records
 	lag      int64 // nanoseconds by which State.due is behind the clock
@@ -28,6 +29,7 @@ type pendingChanges struct {
 	ended     eventQueue    // tasks whose dependents do not know of their end
 	changed   eventQueue    // namespaces whose blocked tasks are not awake
 	cancelled eventQueue    // patterns of namespaces whose calls must end
+	followed  eventQueue    // namespaces whose first latecomer has its turn
 	turns     []*TaskRecord // see takesTurn; they follow from the lines
 }
 
@@ -35,7 +37,7 @@ const pendingKey = "L"
 
 func newPendingChanges(rec Records) pendingChanges {
 	queue := func(prefix string) eventQueue { return eventQueue{rec: rec, prefix: prefix, names: map[string]int{}} }
-	return pendingChanges{rec: rec, ended: queue("Le/"), changed: queue("Lw/"), cancelled: queue("Lc/")}
+	return pendingChanges{rec: rec, ended: queue("Le/"), changed: queue("Lw/"), cancelled: queue("Lc/"), followed: queue("Lf/")}
 }
 
 func (p *pendingChanges) load(b []byte) error {
@@ -68,7 +70,7 @@ func (p *pendingChanges) settle() {
 
 // remains reports whether there is work for the next entry.
 func (p *pendingChanges) remains() bool {
-	events := len(p.ended.list) + len(p.changed.list) + len(p.cancelled.list)
+	events := len(p.ended.list) + len(p.changed.list) + len(p.cancelled.list) + len(p.followed.list)
 	return p.needsRecord() || events+len(p.turns) > 0
 }
 

@@ -23,6 +23,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the commit of its client, for which it holds its namespaces"
 	case t.isWithheld():
 		return s.describeWithheld(t)
+	case t.isLatecomer():
+		return s.describeLatecomer(t)
 	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:

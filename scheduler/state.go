@@ -117,6 +117,7 @@ type State struct {
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	steps       stepStore
+	latecomers  latecomers
 	workers     workerList
 	health      workerHealth
 	queues      queueList
@@ -217,7 +218,7 @@ func Load(rec Records) (*State, error) {
 	each("s/", s.schedules.load)
 	each(deploymentPrefix, s.deployments.load)
 	each("o/", s.loadFinishedSpan)
-	for _, q := range []*eventQueue{&s.pending.ended, &s.pending.changed, &s.pending.cancelled} {
+	for _, q := range []*eventQueue{&s.pending.ended, &s.pending.changed, &s.pending.cancelled, &s.pending.followed} {
 		each(q.prefix, q.load)
 	}
 	var live []*TaskRecord
@@ -281,6 +282,7 @@ func emptyState(rec Records) *State {
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
 		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, cellsIn: map[string]int{}},
+		latecomers:   newLatecomers(),
 		otherTimers:  otherTimers{},
 		messages:     messageList{},
 		dependencies: newDependencies(),
@@ -365,6 +367,10 @@ func (s *State) loadTask(t *TaskRecord) error {
 		}
 	case t.isWithheld():
 		s.withhold(s.steps.of(t), t)
+	case t.isLatecomer():
+		t.awaiting = true
+		s.countAwaiting(t, 1)
+		s.latecomers.add(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):

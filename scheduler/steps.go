@@ -22,6 +22,7 @@ import (
 //	steps_loop.go    rounds
 //	steps_resume.go  failed tasks run again with other code
 //	steps_end.go     ChangeStep stops, undoes or removes a step
+//	steps_undo.go    an undo keeps the messages of senders that it does not restore
 //	steps_trail.go   namespaces keep their content from before the last steps
 //	steps_store.go   the records
 //
@@ -99,6 +100,8 @@ type stepProgress struct {
 	undone   bool
 	tookBack bool   // the undo has taken back more than failed cells, so the ID cannot run again
 	undoneBy string // token of the last undo of a plain step
+	removed  uint64 // waiting and failed messages that undoes have removed, from the level keptMessages
+	kept     uint64 // the same for the messages that they have kept
 
 	resumed    uint64 // counters.Order at the last resumption
 	resumeFrom uint64 // stepLink.sent of the next failed task to resume or remove; 0: none

@@ -103,7 +103,8 @@ func (s *State) undoAllowed(x *stepRecord, position int) Result {
 	if n == nil {
 		return Result{Code: OK}
 	}
-	if slices.ContainsFunc(n.tasks, func(t *TaskRecord) bool { return s.steps.of(t) != x }) {
+	isOtherWork := func(t *TaskRecord) bool { return s.steps.of(t) != x }
+	if slices.ContainsFunc(n.tasks, isOtherWork) || slices.ContainsFunc(s.latecomers.byLine[n.Name], isOtherWork) {
 		return refuse(Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
 	if !x.isLoop() && flags&cellSucceeded == 0 {
@@ -156,6 +157,10 @@ func (s *State) endTasksOf(x *stepRecord) {
 // removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
 // undo's token stays, like the step's other changes outside its group.
 func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
+	if s.undoKeeps(x, t) {
+		s.keepFailed(x, t)
+		return
+	}
 	if s.permitsWork(x.undoneBy, &RemoveTask{ID: t.ID}).Code != OK {
 		return
 	}
@@ -163,12 +168,20 @@ func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
 		s.linkReply(s.tasks[t.tie().reply], t)
 	}
 	x.tookBack = x.tookBack || !t.isCell()
+	if s.Level >= keptMessages && x.undone && !t.isCell() {
+		x.removed++
+	}
 	s.forgetFinished(t)
 }
 
-// cancelTasksOf cancels a portion of the live tasks of a step, the newest first.
+// cancelTasksOf cancels a portion of the live tasks of a step, the newest first. When only the messages
+// are left that outlast an undo, it lets these go.
 func (s *State) cancelTasksOf(x *stepRecord) {
-	for _, t := range slices.Backward(s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })) {
+	doomed := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x && !s.outlastsUndo(x, t) })
+	if len(doomed) == 0 {
+		s.releaseMessagesOf(x)
+	}
+	for _, t := range slices.Backward(doomed) {
 		if !s.mayDo(stepping) {
 			return
 		}

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 
 	"farm/internal/work/kinds"
 )
@@ -36,9 +37,28 @@ func (s *State) advanceLoop(x *stepRecord) {
 		return
 	}
 	if x.inWave[x.wave] == 0 && x.live > 0 {
-		x.wave++
+		x.wave = x.nextWave(s.Level)
 	}
 	s.admitWave(x)
+}
+
+// nextWave returns the wave that follows an empty one. Several can be empty: if a request expires
+// while the loop still withholds it, the only task left is its reply, two waves behind the cells.
+// No further event would then come to advance the loop.
+func (x *stepRecord) nextWave(level uint64) uint64 {
+	if level < skippedWaves {
+		return x.wave + 1
+	}
+	var later []uint64
+	for wave := range x.inWave { // sorted below
+		if wave > x.wave {
+			later = append(later, wave)
+		}
+	}
+	if len(later) == 0 {
+		return x.wave
+	}
+	return slices.Min(later)
 }
 
 func (x *stepRecord) beginRound() {

@@ -21,6 +21,8 @@ import (
 //
 // A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
 // such tasks, either can answer first. So their answers get the order of the questions.
+//
+// task_latecomer.go keeps later tasks behind the withheld messages.
 
 // maxAdmitted is the number of a loop's messages that are in lines. It limits the work after a failure.
 const maxAdmitted = 4096
@@ -81,29 +83,75 @@ func (s *State) withhold(x *stepRecord, t *TaskRecord) {
 	t.link().phase, t.awaiting = withheld, true
 	s.countAwaiting(t, 1)
 	gate := x.gateOf(t)
+	f := &s.latecomers
 	if x.held[gate] == nil {
 		x.held[gate] = &heap.Heap[heldMessage]{}
+		if !x.isLoop() {
+			f.gates[t.Namespace] = append(f.gates[t.Namespace], x)
+		}
 	}
 	heap.Push(x.held[gate], heldMessage{t})
+	switch {
+	case !x.isLoop():
+		f.ofSteps.add(t)
+	case t.sending().inWave:
+		f.ofLoops.add(t)
+	}
 }
 
-// leaveGate is the part of stopWaiting for a withheld message.
-func (x *stepRecord) leaveGate(t *TaskRecord) {
+// leaveGate takes a withheld message from its gate.
+func (s *State) leaveGate(t *TaskRecord) {
+	x, f := s.steps.of(t), &s.latecomers
 	gate := x.gateOf(t)
 	heap.Remove(x.held[gate], heldMessage{t})
 	if len(*x.held[gate]) == 0 {
 		delete(x.held, gate)
+		f.closeGate(t.Namespace, x)
+	}
+	if !x.isLoop() {
+		removeSorted(f.ofSteps, t.route(), t, compareOrders)
+		f.markChanged(t.Namespace)
 	}
 	t.link().phase = admitted
 	x.admitted++
 }
 
-// admit queues a withheld message behind all other tasks.
+// closeGate records that a step withholds no more messages to a namespace.
+func (f *latecomers) closeGate(name string, x *stepRecord) {
+	f.gates[name] = slices.DeleteFunc(f.gates[name], func(y *stepRecord) bool { return y == x })
+	if len(f.gates[name]) == 0 {
+		delete(f.gates, name)
+	}
+}
+
+// admit queues a withheld message behind all other tasks, or makes it a latecomer. In a plain step,
+// it then has the place of its sending. A loop admits its messages in their order, so each gets
+// the last place.
 func (s *State) admit(t *TaskRecord) {
 	s.spend(stepping, t)
+	place := t.link().sent
+	if t.link().inLoop {
+		place = s.Order + 1
+	}
+	if !s.mustFollow(t, place) {
+		s.endWithholding(t)
+		return
+	}
+	s.Order = max(s.Order, place)
+	s.leaveGate(t)
+	s.follow(t, place)
+}
+
+// endWithholding queues a withheld message or a latecomer behind all other tasks.
+func (s *State) endWithholding(t *TaskRecord) {
 	s.stopWaiting(t)
 	s.renew(t)
-	t.link().rank = cmp.Or(t.link().rank, t.Order)
+	if k := t.link(); k != nil && !t.isCell() {
+		k.rank = cmp.Or(k.rank, t.Order)
+	}
+	if x := t.Options.sending; x != nil {
+		x.inWave = false
+	}
 	s.touch(t)
 	s.enqueue(t)
 }
@@ -166,13 +214,20 @@ func (s *State) admitWave(x *stepRecord) {
 
 // withholdAgain takes the messages of a loop out of the line of a namespace, because an earlier one has failed.
 func (s *State) withholdAgain(x *stepRecord, name string) {
+	isOther := func(t *TaskRecord) bool { return s.steps.of(t) != x || t.isCell() || t.Namespace != name }
+	for _, t := range slices.DeleteFunc(slices.Clone(s.latecomers.byLine[name]), isOther) {
+		s.spend(stepping, t)
+		s.latecomers.remove(t)
+		s.countAwaiting(t, -1)
+		x.admitted--
+		s.withhold(x, t)
+		s.touch(t)
+	}
 	n := s.namespaces.get(name)
 	if n == nil {
 		return
 	}
-	later := slices.DeleteFunc(slices.Clone(n.tasks), func(t *TaskRecord) bool {
-		return s.steps.of(t) != x || t.isCell() || t.Namespace != name
-	})
+	later := slices.DeleteFunc(slices.Clone(n.tasks), isOther)
 	if len(later) > 0 && n.running > 0 {
 		s.revokeNamespace(n)
 	}

@@ -10,7 +10,8 @@ type StepInfo struct {
 	Began, Active int64   // log times
 	Cells         int     // live ones, like Messages
 	Messages      int
-	Undone        bool // its ID cannot run again
+	Undone        bool   // its ID cannot run again
+	Removed, Kept uint64 // waiting and failed messages that an undo has removed, or has kept
 
 	// These fields describe a loop.
 	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
@@ -47,7 +48,7 @@ func (s *State) StepInfo(id string, token *Token) *StepInfo {
 
 func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
-		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(),
+		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
 		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x)}
 }
@@ -67,7 +68,10 @@ func (s *State) loopState(x *stepRecord) TaskState {
 	case !x.needsRepair() || x.resumeFrom != 0, x.lacksCells() && x.refusal == "":
 		return Running
 	}
-	canRun := func(e liveEntry) bool { return s.steps.of(e.task) == x && !e.task.awaiting && !e.task.Blocked() }
+	canRun := func(e liveEntry) bool {
+		t := e.task
+		return s.steps.of(t) == x && (!t.awaiting || t.isLatecomer()) && !t.Blocked()
+	}
 	if x.admitted > 0 && slices.ContainsFunc(s.live.entries, canRun) {
 		return Running
 	}

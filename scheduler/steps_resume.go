@@ -72,13 +72,27 @@ func (s *State) uncountFailure(t *TaskRecord) {
 	}
 }
 
+// resumedRequirements returns the requirements of a task that runs again with those of a resumption,
+// which can be nil. A message keeps what its sender has asked for, such as the only licence. But it
+// loses what the loop or an earlier resumption has lent it, which may be more than any worker has.
+func (s *State) resumedRequirements(t *TaskRecord, given *Requirements) *Requirements {
+	own := t.sending().requires
+	if !t.sending().knowsSender() && !t.link().inLoop { // only a loop can have lent them
+		own = t.Options.Requires
+	}
+	if s.Level < keptResources || own == nil || given == nil {
+		return cmp.Or(given, t.Options.Requires)
+	}
+	return own.atLeast(given)
+}
+
 // reviseMessage gives a task the program of its step, and those options that the step states.
 func (s *State) reviseMessage(x *stepRecord, t *TaskRecord) {
 	from, o := x.task, t.Options
 	if t.Namespace != "" {
 		t.Timeout = max(from.Timeout, t.Timeout)
 		t.Retries = max(from.Retries, t.Retries)
-		o.Requires = cmp.Or(from.Options.Requires, o.Requires)
+		o.Requires = s.resumedRequirements(t, from.Options.Requires)
 	}
 	hasCodeOfStep := o.hasProgram() && (o.sentFrom == "" || s.DeploymentOf(o.sentFrom) == nil)
 	if !hasCodeOfStep || !from.Options.hasProgram() {

@@ -323,7 +323,11 @@ func (x *stepRecord) record() []byte {
 	for _, flag := range x.flags() {
 		b = wire.AppendBool(b, *flag)
 	}
-	return wire.AppendBytes(b, x.parts)
+	b = wire.AppendBytes(b, x.parts)
+	if x.removed+x.kept > 0 {
+		b = wire.AppendUint(wire.AppendUint(b, x.removed), x.kept)
+	}
+	return b
 }
 
 // decode reads the result of record, and the record of that step's group.
@@ -342,6 +346,9 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 		*flag = r.Bool()
 	}
 	x.parts = bytes.Clone(r.Bytes())
+	if len(r.Rest()) > 0 {
+		x.removed, x.kept = r.Uint(), r.Uint()
+	}
 
 	definition := wire.NewReader(l.rec.Get(stepGroupPrefix + x.id))
 	version := definition.Byte()

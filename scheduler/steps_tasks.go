@@ -132,6 +132,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 	case parent.link() != nil && t.Origin() != "":
 		x := s.steps.of(parent)
 		t.Options.step = x.linkFrom(parent, s.Order+1)
+		s.recordSending(t, parent.Namespace, !x.canRestore(parent))
 		if x.isLoop() {
 			x.lendOptions(t)
 		}
@@ -171,6 +172,7 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 	}
 	s.Order++
 	reply.Options.step = x.linkFrom(request, s.Order)
+	s.recordSending(reply, request.Namespace, s.senderStays(x, request)) // the asking object wants it
 	s.steps.count(reply, 1)
 	if x.isLoop() {
 		s.changeDemand(reply, func() { x.lendOptions(reply) })

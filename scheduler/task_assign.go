@@ -138,6 +138,10 @@ func (s *State) followUp() bool {
 	case len(s.dependencies.ended) > 0:
 		t := takeFirst(&s.dependencies.ended)
 		s.updateDependents(pendingEvent{name: t.ID, upTo: s.Order, state: endState(t)})
+	case len(s.pending.followed.list) > 0 && s.mayDo(stepping):
+		s.releaseLatecomer(s.pending.followed.pop().name)
+	case len(s.latecomers.changed) > 0:
+		s.releaseLatecomer(takeFirst(&s.latecomers.changed))
 	case len(s.steps.pending) > 0:
 		s.advanceStep(takeFirst(&s.steps.pending))
 	case len(s.workerless) > 0:

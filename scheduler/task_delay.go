@@ -136,7 +136,7 @@ func (s *State) endDelay(t *TaskRecord) {
 	case first: // it gets its position in the namespace now
 		s.renew(t)
 		s.touch(t)
-		s.enqueue(t)
+		s.arrive(t)
 	default: // a retry keeps its position
 		s.enqueueAgain(t)
 	}

@@ -277,8 +277,12 @@ func (s *State) stopWaiting(t *TaskRecord) {
 	s.countAwaiting(t, -1)
 	s.dependencies.stop(t)
 	if t.isWithheld() {
-		s.steps.of(t).leaveGate(t)
+		s.leaveGate(t)
 	}
+	if t.isLatecomer() {
+		s.latecomers.remove(t)
+	}
+	s.latecomers.leaveRoute(t)
 }
 
 // countAwaiting adds by to the numbers of tasks that wait for others, in the queue and in the

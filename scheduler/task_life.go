@@ -40,6 +40,7 @@ import "fmt"
 //	other tasks              State.dependencies                  updateDependents
 //	its step                 stepRecord.held                     admit
 //	its start time, backoff  State.delayed                       startDelayed
+//	withheld messages        State.latecomers                    releaseLatecomer
 //	its turn                 the lines of its namespaces         enqueueNamespace, enqueueIfFirst
 //	a worker and the limits  the placement, as a candidate       assignCandidates
 //
@@ -138,6 +139,9 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	s.markLateStart(t)
 	s.markCaller(t)
 	s.linkToStep(t, c, parent)
+	if parent != nil {
+		s.recordRoute(t, parent)
+	}
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
@@ -203,7 +207,7 @@ func (s *State) enqueueWhenDue(t *TaskRecord) {
 		s.delay(t)
 		return
 	}
-	s.enqueue(t)
+	s.arrive(t)
 }
 
 func (s *State) delay(t *TaskRecord) {

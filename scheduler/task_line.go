@@ -171,6 +171,7 @@ func (s *State) leaveLines(t *TaskRecord, places []*NamespaceRecord) {
 		n.remove(t)
 	}
 	for _, n := range places {
+		s.latecomers.markChanged(n.Name) // the messages behind a cell that has left are not due
 		s.enqueueNamespace(n)
 		s.removeIfUnused(n)
 	}

@@ -80,6 +80,7 @@ const (
 	optTie         = 200
 	optStep        = 205
 	optUnordered   = 206
+	optSending     = 207
 	optDuplicates  = 210
 	optPlace       = 220
 	optReuseTerms  = 225

@@ -161,8 +161,11 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*Tas
 	if n == nil {
 		return false, nil
 	}
-	due = slices.ContainsFunc(n.tasks[:min(len(n.tasks), examinedLine)], func(t *TaskRecord) bool {
+	isMessage := func(t *TaskRecord) bool {
 		return t.Parent != "" && t.Namespace == namespace && !t.startsLate() && t.Deployment() == nil
-	})
+	}
+	for _, list := range [][]*TaskRecord{n.tasks, s.latecomers.byLine[namespace]} {
+		due = due || slices.ContainsFunc(list[:min(len(list), examinedLine)], isMessage)
+	}
 	return due, s.failedMessages(failuresIn(namespace), limit, func(t *TaskRecord) bool { return t.Finished <= n.Created })
 }

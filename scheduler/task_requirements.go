@@ -62,7 +62,12 @@ func (t *TaskRecord) Requirements() *Requirements {
 	case own == nil:
 		return d.Requires
 	}
-	return &Requirements{Amounts: resources.Max(own.Amounts, d.Requires.Amounts), Duration: max(own.TotalDuration(), d.Requires.Duration)}
+	return own.atLeast(d.Requires)
+}
+
+// atLeast returns the greater one of each requirement. other is for a single input.
+func (r *Requirements) atLeast(other *Requirements) *Requirements {
+	return &Requirements{Amounts: resources.Max(r.Amounts, other.Amounts), Duration: max(r.TotalDuration(), other.Duration)}
 }
 
 // setInputs adapts the requirements of a task that is not running to a new number of inputs.

@@ -30,6 +30,7 @@ type runState struct {
 	tie            *tie            // see task_ties.go
 	step           *stepLink       // see steps_tasks.go
 	place          *keptPlace      // see job_place.go
+	sending        *sending        // see task_sending.go
 	duplicates     *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined       *confinement    // see access_confinement.go
 	deployment     *Deployment     // of a live call; not stored, see deployment_calls.go
@@ -57,6 +58,9 @@ func (o *runState) writeOfMessage(w *optionWriter) {
 	}
 	if o.sentUnordered {
 		w.put(optUnordered, nil)
+	}
+	if o.sending != nil {
+		w.put(optSending, o.sending.append(w.scratch[:0]))
 	}
 }
 
@@ -114,6 +118,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.step = readStepLink(r)
 	case optPlace:
 		o.place = readKeptPlace(r)
+	case optSending:
+		o.sending = readSending(r)
 	case optTie:
 		o.tie = readTie(r)
 	case optRanVersion:
@@ -134,5 +140,5 @@ func (o *runState) none() bool {
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
-	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil
+	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil && o.sending == nil
 }

@@ -69,7 +69,8 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
-	if err := s.open(ctx, v); err != nil {
+	// After the end of ctx, run submits nothing, and the report tells the caller so for each namespace.
+	if err := s.open(ctx, v); err != nil && (ctx.Err() == nil || o.Resume != nil) {
 		return nil, err
 	}
 	began := time.Now()

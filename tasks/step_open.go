@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,8 +95,8 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 	switch {
 	case refusesRecord(err), err == nil && r.GetStep().GetId() == "":
 		return s.beginUnrecorded(ctx, v)
-	case errors.Is(err, ErrConflict):
-		return err
+	case errors.Is(err, ErrConflict): // if the view has moved, the error lists the namespaces concerned
+		return cmp.Or(s.checkEarlierTasks(ctx, v), err)
 	case err != nil:
 		return v.failEach(err)
 	case s.wasUndoneWithoutRecord(ctx, r.GetStep()):
@@ -117,7 +118,7 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 		return s.beginUnrecorded(ctx, v)
 	case !x.Undone && x.Rounds == 0: // the farm refuses the others
 		s.follow(x)
-		if err := v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) }); err != nil {
+		if err := s.checkEarlierTasks(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -235,6 +236,11 @@ func (c *Client) findStep(ctx context.Context, id string, details bool) (x *api.
 		x = r.GetStep()
 	}
 	return x, err
+}
+
+// checkEarlierTasks returns a *ViewError with the results of checkEarlierTask, or nil.
+func (s *step) checkEarlierTasks(ctx context.Context, v *View) error {
+	return v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) })
 }
 
 // checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It

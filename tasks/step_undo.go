@@ -1,13 +1,16 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/remark"
 )
 
 // Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
@@ -19,7 +22,8 @@ import (
 // the *ViewError. Repeat an interrupted call to restore the rest.
 //
 // From feature level 9, the last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
-// waiting and failed tasks of the step, so only its running tasks are an obstacle.
+// waiting and failed tasks of the step, so only its running tasks are an obstacle. From level 10 it keeps the
+// messages of senders that it does not restore, and logs a warning with their number.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	if err := v.c.conn.Require(ctx, feature.StepUndo); err != nil {
 		return nil, err
@@ -37,9 +41,10 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	if err := v.checkUndo(x); err != nil {
 		return nil, err
 	}
-	if x, err = v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO); err != nil {
+	if x, err = v.beginUndo(ctx, x); err != nil {
 		return nil, err
 	}
+	tellOfMessages(ctx, x)
 	if len(x.Failed) > 0 && x.Failed[0].Id == "" {
 		tellOrWarn(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
 			"to remove them, repeat the undo with a stronger token", x.Id)
@@ -49,6 +54,37 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 		plans[i] = &api.RestoreNamespace{Id: undoMark(x.Id) + "-" + NewID(), Namespace: x.Namespaces[i], Step: x.Id}
 	}
 	return v.c.View(x.Namespaces...).restoreAll(ctx, x.Id, plans)
+}
+
+// beginUndo lets the farm end the tasks of a step. If running cells are the obstacle, the error is
+// a *ViewError with their namespaces.
+func (v *View) beginUndo(ctx context.Context, x *api.Step) (*api.Step, error) {
+	undone, err := v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO)
+	if !errors.Is(err, ErrConflict) || x.Rounds > 0 {
+		return undone, err
+	}
+	running := v.each(func(i int, _ *Namespace) error {
+		if i >= len(x.Tasks) {
+			return nil
+		}
+		if t, _ := v.c.findTask(ctx, x.Tasks[i]); State(t.GetState()) == Running { // without an answer, err remains
+			return fmt.Errorf("%w: task %s has not ended: wait for it, or cancel it", ErrConflict, t.Id)
+		}
+		return nil
+	})
+	return nil, cmp.Or(running, err)
+}
+
+// tellOfMessages tells the user what an undo has done with the waiting and failed messages.
+func tellOfMessages(ctx context.Context, x *api.Step) {
+	removed := fmt.Sprintf("waiting and failed messages of step %s: %d removed", x.Id, x.RemovedMessages)
+	switch {
+	case x.KeptMessages > 0:
+		tellOrWarn(ctx, "warning: %s, and %d kept because the undo does not restore their senders; "+
+			`those that "farm task list" shows as failed or cancelled run only if you retry them`, removed, x.KeptMessages)
+	case x.RemovedMessages > 0:
+		remark.Tell(ctx, removed+", none kept")
+	}
 }
 
 // checkUndo compares the view with the group of a step, and returns the obstacles of all namespaces.

@@ -43,7 +43,7 @@ func (s *step) recall(ctx context.Context, v *View) error {
 	if !isResumed && !s.hasBegun(ctx) {
 		return nil
 	}
-	return v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) })
+	return s.checkEarlierTasks(ctx, v)
 }
 
 // wasUndoneWithoutRecord reports whether a client of release 0.8 has undone a recorded step. The

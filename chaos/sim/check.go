@@ -82,10 +82,12 @@ type expectedTask struct {
 	retries   int        // number of retries of the final task
 	discarded uint32     // its last attempt that farm has discarded for lack of memory
 	joinsLate bool       // a later entry may have given it its position
-	needs     []string
-	requires  scheduler.Requirements
-	unique    *scheduler.UniqueKey
-	number    int // position in the order of submissions and retries
+
+	isFromOutside bool // a task outside the group of its step has sent it
+	needs         []string
+	requires      scheduler.Requirements
+	unique        *scheduler.UniqueKey
+	number        int // position in the order of submissions and retries
 	timing
 	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for capacity, see checkPassing
 	expectedSharing

@@ -153,6 +153,7 @@ func (c *checker) addStepMessages(k *expectedTask) {
 		}
 		c.w.stats.Spawned++
 		c.addToStep(k.step, m.id, m.namespace, m.work)
+		c.tasks[m.id].isFromOutside = !slices.Contains(k.step.group, k.namespace)
 	}
 }
 

@@ -55,7 +55,7 @@ func (k work) messagesIn(group []string, sender string) (list []child) {
 // runInStep completes a report. Messages and votes are also in a failure, where they must not count.
 func (k *worker) runInStep(x *execution, report *attempts.Report) {
 	own, place, r := x.work, x.Place(), report.Complete
-	if place.Round == 0 {
+	if place.Round == 0 && own.op != opRelay { // a relay can outlast the undo of its step
 		// The leader finds no step for a task that has ended in the entry of its assignment.
 		r.Ending = api.Ending_STOPPED
 		return

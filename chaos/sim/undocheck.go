@@ -64,11 +64,25 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 	endsMessage := slices.ContainsFunc(x.failures(), func(k *expectedTask) bool { return k.work.op != opCell })
 	endsWork := x.loop != nil || len(x.unfinished()) > 0 || endsMessage
 	x.tookBack = x.tookBack || endsWork || len(changed) > 0
+	x.keepMessagesFromOutside()
 	for _, position := range changed {
 		id := fmt.Sprint("undo", len(c.undoes))
 		c.undoes[id] = x
 		c.w.send(&scheduler.Submit{ID: id, Namespace: x.group[position], Kind: scheduler.Restore, Body: scheduler.UndoBody(x.id)})
 	}
+}
+
+// keepMessagesFromOutside makes ordinary tasks of the messages whose senders an undo does not
+// restore. So they must not vanish, and only those for the group may be cancelled.
+func (x *expectedStep) keepMessagesFromOutside() {
+	x.tasks = slices.DeleteFunc(x.tasks, func(k *expectedTask) bool {
+		isKept := k.isFromOutside && k.final != scheduler.Succeeded
+		if isKept {
+			k.step = nil
+			k.givenUp = k.givenUp || slices.Contains(x.group, k.namespace)
+		}
+		return isKept
+	})
 }
 
 // isBusy reports whether a task of a step runs, or other work waits in its group.

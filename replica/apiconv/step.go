@@ -97,6 +97,7 @@ func showStep(id string, details bool, by string) View {
 
 func step(x *scheduler.StepInfo) *api.Step {
 	v := &api.Step{Id: x.ID, Undone: x.Undone, Began: x.Began, Active: x.Active, Cells: uint64(x.Cells), Messages: uint64(x.Messages)}
+	v.RemovedMessages, v.KeptMessages = x.Removed, x.Kept
 	if x.Rounds == 0 {
 		return v
 	}

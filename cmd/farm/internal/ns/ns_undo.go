@@ -14,7 +14,8 @@ func (a *actions) nsUndoCommand() *cli.Command {
 	return &cli.Command{
 		Name: "undo", Usage: "take back a step in all its namespaces", UsageText: "farm ns undo --id ID [flags] NS",
 		Description: "NS selects the same namespaces as the step. Each gets back its content from before the step and its messages. " +
-			"The command refuses if later work would be lost. Sent messages stay sent: their effects in other namespaces remain, and so do timers.",
+			"The command refuses if later work would be lost. Sent messages stay sent: their effects in other namespaces remain, and so do timers. " +
+			"It removes the waiting and failed messages of the namespaces that it restores, and keeps those of other senders.",
 		Flags: cmdline.AddrFlags(&cli.StringFlag{Name: "id", Usage: "take back the step `ID`. If the step had no --id, name one of its tasks from \"farm ns history\""}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.String("id") == "" {

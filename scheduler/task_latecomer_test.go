@@ -1,0 +1,210 @@
+package scheduler
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func newSceneOfLevel(t *testing.T, level uint64) *scene {
+	s := newStepScene(t)
+	s.state.Step(&RaiseLevel{level})
+	return s
+}
+
+// call submits a task outside all steps, with its ID as its body.
+func (s *scene) call(id, namespace string) {
+	s.t.Helper()
+	s.do(&Submit{ID: id, Namespace: namespace, Kind: Run, Body: []byte(id)})
+}
+
+// runAll finishes all tasks that can run without a further command, each after a restart.
+func (s *scene) runAll() {
+	for {
+		s.reload()
+		s.wait(1)
+		s.runHeads()
+		if s.state.NextDeadline() != s.now {
+			return
+		}
+	}
+}
+
+func TestLaterTasksFollowAWithheldMessage(t *testing.T) {
+	for level, want := range map[uint64]string{recordedSteps: "> bc0 read a ac0", orderedMessages: "> a ac0 bc0 read"} {
+		s := newSceneOfLevel(t, level)
+		s.do(&OpenStep{ID: "a", Group: trio})
+		s.cell("a", 0)
+		s.do(s.logReport("a-0", "c1"))
+		s.call("b", "c0")
+		s.do(s.logReport("b", "c1"))
+		s.call("read", "c1")
+		s.runAll()
+		s.cell("a", 1)
+		s.runAll()
+		s.wantLog("c1", want)
+	}
+}
+
+func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(&OpenStep{ID: "a", Group: trio})
+	s.cell("a", 0)
+	s.do(s.logReport("a-0", "c1"))
+	s.call("b", "c2")
+	s.do(s.logReport("b", "c1"))
+	s.call("read", "c1")
+	s.runAll()
+	s.wantLog("c1", "> bc2 read")
+}
+
+// The messages enter their line in portions, long after the step has ended.
+func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
+	const messages = 100
+	nexts := map[string]func(*scene){
+		"a cell": func(s *scene) { s.call("b", "c1") },
+		"a timer": func(s *scene) {
+			s.do(&Submit{ID: "b", Namespace: "c1", Kind: Run, Body: []byte("b"), Delay: 1})
+		},
+		"the next step": func(s *scene) {
+			s.do(&OpenStep{ID: "b", Group: trio})
+			s.cell("b", 1)
+		},
+	}
+	for name, next := range nexts {
+		for _, raisesLate := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, raisesLate), func(t *testing.T) {
+				s := newStepScene(t)
+				if !raisesLate {
+					s.do(&RaiseLevel{orderedMessages})
+				}
+				s.smallPortion()
+				s.do(&OpenStep{ID: "a", Group: trio[:2]})
+				s.cell("a", 0)
+				s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, messages)...))
+				s.cell("a", 1)
+				s.do(s.logReport("a-1"))
+				s.state.Step(&RaiseLevel{orderedMessages})
+				next(s)
+				s.runAll()
+				s.wantLog("c1", "> a"+strings.Repeat(" ac0", messages)+" b")
+			})
+		}
+	}
+}
+
+func TestSetFollowsTheMessagesBehindATransaction(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(&OpenStep{ID: "a", Group: trio[:2]})
+	s.cell("a", 0)
+	s.do(&Submit{ID: "a-1", Namespace: "c1", Kind: Run, Step: "a", Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "c2"}}}}})
+	s.do(s.logReport("a-0", "c1"))
+	s.setLog("reset", "c1")
+	s.end("a-1", Permanent)
+	s.wantState("reset", Queued)
+	s.runAll()
+	s.wantState("a-0/0", Succeeded)
+	s.wantLog("c1", ">")
+}
+
+func TestMessageBehindAFailedLoopLeavesItsReceiverFree(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(loopOf(1, false))
+	cells := s.heads()
+	s.do(s.logReport(cells[0].ID, "c1"))
+	s.end(cells[1].ID, Permanent)
+	s.call("b", "c0")
+	s.do(s.logReport("b", "c1"))
+	s.call("repair", "c1")
+	s.runAll()
+	s.wantLog("c1", "> repair")
+	if got, want := s.state.WaitsFor(s.state.Task("b/0")), cells[0].ID+"/0"; !strings.Contains(got, want) {
+		t.Errorf("the later message waits for %q, want %s", got, want)
+	}
+	s.do(loopOf(1, true))
+	s.runAll()
+	s.wantLog("c1", "> repair x xc0 bc0")
+}
+
+// Steps whose cells come late, a loop and single tasks send numbered messages. Each route must keep
+// their order, all work must end, and a restarted replica must agree after each command.
+func TestRoutesKeepTheirOrder(t *testing.T) {
+	for seed := range uint64(12) {
+		s, rnd := newSceneOfLevel(t, orderedMessages), rand.New(rand.NewPCG(seed, 1))
+		s.do(&SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
+		h := routeHistory{scene: s, rnd: rnd, received: map[route]int{}}
+		for i := 0; i < 80 || len(s.state.tasks)+len(h.cells) > 0; i++ {
+			if i == 3000 {
+				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks))
+			}
+			restarted := s.state.twin()
+			s.wait(1)
+			restarted.state.Advance(s.now)
+			c := h.next(i, i < 80)
+			s.state.Step(c)
+			restarted.state.Step(c)
+			for _, err := range []error{h.err, restarted.same(s.state), checkTasks(s.state), checkLive(s.state)} {
+				if err != nil {
+					t.Fatalf("seed %d, after %+v: %v", seed, c, err)
+				}
+			}
+		}
+		if !s.state.latecomers.isIdle() || len(s.state.latecomers.ofSteps) > 0 {
+			t.Fatalf("seed %d: the idle farm has %+v", seed, s.state.latecomers)
+		}
+	}
+}
+
+type routeHistory struct {
+	*scene
+	rnd      *rand.Rand
+	cells    []*Submit // that their clients have yet to submit
+	sent     int
+	received map[route]int // the highest number
+	err      error
+}
+
+func (h *routeHistory) next(i int, addsWork bool) Command {
+	id, heads := fmt.Sprint("t", i), h.heads()
+	switch n := h.rnd.IntN(20); {
+	case addsWork && i == 20:
+		return loopOf(3, false)
+	case addsWork && n < 2:
+		for position, name := range trio {
+			h.cells = append(h.cells, &Submit{ID: fmt.Sprint(id, "-", position), Namespace: name, Kind: Run, Step: id})
+		}
+		return &OpenStep{ID: id, Group: trio}
+	case addsWork && n < 4:
+		return &Submit{ID: id, Namespace: trio[h.rnd.IntN(3)], Kind: Run}
+	case len(h.cells) > 0 && n < 8:
+		at := h.rnd.IntN(len(h.cells))
+		c := h.cells[at]
+		h.cells = slices.Delete(h.cells, at, at+1)
+		return c
+	case len(heads) > 0:
+		return h.finish(heads[h.rnd.IntN(len(heads))])
+	}
+	return &Tick{}
+}
+
+// finish checks the number of a message, and returns a report with further messages.
+func (h *routeHistory) finish(t *TaskRecord) *Complete {
+	var number int
+	r := route{to: t.Namespace}
+	if n, _ := fmt.Sscan(string(t.Body), &number, &r.from); n == 2 {
+		if number < h.received[r] {
+			h.err = fmt.Errorf("message %d arrives after %d on %v", number, h.received[r], r)
+		}
+		h.received[r] = number
+	}
+	c := h.logReport(t.ID)
+	c.Delta = Delta{}
+	for i := range h.rnd.IntN(max(4-2*int(t.Depth), 1)) {
+		h.sent++
+		body := fmt.Append(nil, h.sent, " ", t.Namespace)
+		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint(t.ID, "/", i), Namespace: trio[h.rnd.IntN(3)], Kind: Run, Body: body})
+	}
+	return c
+}
