@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,7 @@ func methodCapabilities() []string {
 	for level := uint64(seriesLevel); level <= scheduler.NewestLevel; level++ {
 		has = append(has, kinds.LevelCapability(level))
 	}
+	slices.Sort(has) // level:10 comes before level:3
 	return has
 }
 
