@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
+	"farm/internal/work/remark"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -19,6 +21,7 @@ func TestSteps(t *testing.T) {
 		"grown": testStepInGrownGroup, "late": testLateCell, "options": testResumedOptions, "loop": testLoop, "stop": testInterruptedLoop,
 		"empty": testEmptyUndo, "front": testGroupGrownAtTheFront,
 		"overtaken": testOvertakenCell, "unordered": testUnorderedStep, "earlier": testUndoOfEarlierClient,
+		"kept": testUndoKeepsMessages, "cancelled": testStepWithEndedContext, "running": testUndoOfRunningCell,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{Client: c.admin, t: t, ctx: testContext(t), cluster: c}) })
 	}
@@ -161,7 +164,9 @@ func testPartialResume(x teller) {
 
 func testStepInGrownGroup(x teller) {
 	x.must(x.step(x.group("g0", "g2"), "g", "n++"))
-	x.fails(x.step(x.View("g0", "g1", "g2"), "g", "n++"), tasks.ErrConflict, "belongs to g2")
+	err := x.step(x.View("g0", "g1", "g2"), "g", "n++")
+	x.fails(err, tasks.ErrConflict, "belongs to g2")
+	x.failsIn(err, "g1")
 	x.expect("n", []int{1, 1}, "g0", "g2")
 }
 
@@ -204,4 +209,60 @@ func testUndo(x teller) {
 	x.expect("n", []int{1, 1}, "u0", "u1")
 	_, err = v.Undo(x.ctx, "none")
 	x.fails(err, tasks.ErrNotFound, "no step none")
+}
+
+// failsIn checks that an error is a *ViewError for one namespace.
+func (x teller) failsIn(err error, namespace string) {
+	x.t.Helper()
+	if e, ok := errors.AsType[*tasks.ViewError](err); !ok || len(e.Failed) != 1 || e.Failed[0].Namespace != namespace {
+		x.t.Errorf("got %v, want a *ViewError for %s", err, namespace)
+	}
+}
+
+func testUndoKeepsMessages(x teller) {
+	v := x.group("shop")
+	x.group("bank", "supplier")
+	x.exec("bank", `func Pay() { n -= 6; farm.Send("supplier", "Divide") }`, "")
+	if x.step(v, "order", `n++; farm.Send("bank", "Pay"); farm.Send("supplier", "Divide")`) == nil {
+		x.t.Fatal("the step has succeeded")
+	}
+	var told string
+	_, err := v.Undo(remark.To(x.ctx, func(text string) { told += text }), "order")
+	x.must(err)
+	if !strings.Contains(told, "1 removed, and 1 kept") {
+		x.t.Errorf("the undo says %q", told)
+	}
+	x.must(x.Namespace("supplier").Set(x.ctx, "d", 1))
+	_, err = x.Retry(x.ctx, "order/1/1")
+	x.must(err)
+	x.exec("supplier", "n", "6")
+	x.expect("n", []int{0, -6, 6}, "shop", "bank", "supplier")
+}
+
+func testStepWithEndedContext(x teller) {
+	v := x.group("ended0", "ended1")
+	ctx, end := context.WithCancel(x.ctx)
+	end()
+	r, err := v.Step(ctx, tasks.Task{Source: "n++"}, tasks.StepOptions{})
+	if !errors.Is(err, context.Canceled) || r == nil || len(r.Unchanged) != 2 {
+		x.t.Errorf("got %+v and %v, want two unchanged namespaces", r, err)
+	}
+	x.must(x.step(v, "", "n += 2"))
+	x.expect("n", []int{2, 2}, "ended0", "ended1")
+}
+
+func testUndoOfRunningCell(x teller) {
+	x.group("running")
+	v := x.View("running")
+	_, err := v.Step(x.ctx, tasks.Task{ID: "running", Source: "time.Sleep(time.Hour)"}, tasks.StepOptions{Detach: true})
+	x.must(err)
+	eventually(x.t, "the cell runs", func() bool {
+		info, err := x.Get(x.ctx, "running-0")
+		return err == nil && info.State == tasks.Running
+	})
+	_, err = v.Undo(x.ctx, "running")
+	x.fails(err, tasks.ErrConflict, "has not ended")
+	x.failsIn(err, "running")
+	_, err = x.Cancel(x.ctx, "running-0")
+	x.must(err)
 }

@@ -219,7 +219,7 @@ var mutations = []mutation{
 		`t.NotBefore <= s.Clock;`,
 		`t.NotBefore <= s.Clock+second;`}}, []string{"delay"}, "1"},
 	{"a delayed task is lost", false, []edit{{"scheduler/task_delay.go",
-		`		s.enqueue(t)
+		`		s.arrive(t)
 `,
 		``}}, []string{"live"}, "6"},
 	{"the calendar time is never corrected", false, []edit{{"replica/logtime/logtime.go",
