@@ -75,16 +75,8 @@ func (s *State) outdatedTokens() []*Token {
 		return list
 	}
 	needed := map[string]bool{}
-	for _, e := range s.live.entries {
-		if e.task != nil {
-			needed[s.access.tokens.ownerOf(e.task.By)] = true
-		}
-	}
-	for _, x := range s.Schedules() {
-		needed[x.By] = true
-	}
-	for _, d := range s.Deployments() {
-		needed[s.access.tokens.ownerOf(d.By)] = true
+	for w := range s.lasting(forExpiredTokens) {
+		needed[s.access.tokens.ownerOf(w.by)] = true
 	}
 	return slices.DeleteFunc(list, func(t *Token) bool { return needed[t.ID] })
 }

@@ -101,7 +101,7 @@ func (s *State) handOverToken(c *HandOverToken) Result {
 	if r := s.couldSubmitWorkOf(heir, c.From); r.Code != OK {
 		return r
 	}
-	busy := s.tokensWithWork()
+	busy := s.requesters(forPredecessors)
 	predecessors := trimPredecessors(slices.Concat(heir.predecessors, tokens.handOvers.predecessors[c.From], []string{c.From}), busy)
 	if len(predecessors) > MaxPredecessors {
 		return refuse(Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
@@ -146,45 +146,34 @@ func (a *accessControl) handOverAllowed(c *HandOverToken, at moment) Result {
 	return Result{Code: OK}
 }
 
-// couldSubmitWorkOf checks that a token has the rights for the deployments, schedules, open jobs and live tasks of the token from.
+// couldSubmitWorkOf checks that a token has the rights for the lasting work of the token from.
 func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
-	lacks := func(kind, name string, r Result) Result {
-		return refuse(Conflict, "the new token could not submit %s %s: %s", kind, name, r.Detail)
-	}
-	for _, d := range s.Deployments() {
-		if s.access.tokens.ownerOf(d.By) != from {
+	for w := range s.lasting(forHeir) {
+		if s.access.tokens.ownerOf(w.by) != from {
 			continue
 		}
-		if r := s.permits(heir, &Deploy{Deployment: *d}); r.Code != OK {
-			return lacks("deployment", d.Pattern, r)
-		}
-	}
-	for _, x := range s.Schedules() {
-		if x.By != from {
-			continue
-		}
-		if r := firstRefusal(heir.May(MayRun), s.couldSubmit(heir, Run, x.Task.Namespace, x.Task.Options)); r.Code != OK {
-			return lacks("schedule", x.Name, r)
-		}
-	}
-	for _, j := range s.OpenJobs() {
-		if s.access.tokens.ownerOf(j.By) != from {
-			continue
-		}
-		if r := firstRefusal(heir.May(MayRun), heir.coversFold(j.Fold)); r.Code != OK {
-			return lacks("job", j.ID, r)
-		}
-	}
-	for _, e := range s.live.entries {
-		t := e.task
-		if t == nil || s.access.tokens.ownerOf(t.By) != from {
-			continue
-		}
-		if r := firstRefusal(heir.couldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options)); r.Code != OK {
-			return lacks("task", t.ID, r)
+		if r := s.couldContinue(heir, &w); r.Code != OK {
+			return refuse(Conflict, "the new token could not submit %s %s: %s", lastingNouns[w.kind], w.name, r.Detail)
 		}
 	}
 	return Result{Code: OK}
+}
+
+// couldContinue checks that a token has the rights for all that some work will run.
+func (s *State) couldContinue(heir *Token, w *lastingWork) Result {
+	switch t := w.task; {
+	case t != nil:
+		return firstRefusal(heir.couldOwn(t), s.couldSubmit(heir, t.Kind, t.Namespace, t.Options))
+	case w.deployment != nil:
+		return s.permits(heir, &Deploy{Deployment: *w.deployment})
+	case w.job != nil:
+		return firstRefusal(heir.May(MayRun), heir.coversFold(w.job.Fold))
+	}
+	r := heir.May(MayRun)
+	for _, namespace := range w.namespaces {
+		r = firstRefusal(r, s.couldSubmit(heir, Run, namespace, w.next.Options))
+	}
+	return r
 }
 
 // couldSubmit checks the allowances and the patterns of a token against a task. A deployed call needs no allowance.
@@ -197,26 +186,6 @@ func (s *State) couldSubmit(t *Token, kind Kind, namespace string, o *TaskOption
 		return r
 	}
 	return t.coversWork(kind, namespace, o)
-}
-
-// tokensWithWork returns the tokens that have requested a live task, an open job or a deployment.
-func (s *State) tokensWithWork() map[string]bool {
-	busy := map[string]bool{}
-	for _, e := range s.live.entries {
-		if e.task != nil {
-			busy[e.task.By] = true
-		}
-	}
-	for _, j := range s.OpenJobs() {
-		busy[j.By] = true
-	}
-	for _, x := range s.steps.loops {
-		busy[x.by] = true
-	}
-	for _, d := range s.Deployments() {
-		busy[d.By] = true
-	}
-	return busy
 }
 
 // trimPredecessors removes the oldest tokens that are not busy, until the list has at most MaxPredecessors. The newest

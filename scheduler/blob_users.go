@@ -13,7 +13,7 @@ const userRecordsPerCall = 256
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
 var userPrefixes = []string{savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
-// ChunkUsers names the jobs, tasks, namespaces, schedules and deployments that refer to one of the chunks, as in "job render".
+// ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
 // empty after the last call.
 func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []string, next string) {
@@ -40,14 +40,8 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 			return users, next
 		}
 	}
-	for _, x := range s.steps.loops {
-		add("loop "+x.id, x.heldValues())
-	}
-	for _, x := range s.Schedules() {
-		add("schedule "+x.Name, x.Task.Options.attached().Manifests())
-	}
-	for _, d := range s.deployments.versions("") {
-		add("deployment "+d.Pattern, d.Attached.Manifests())
+	for w := range s.lasting(forChunkUsers) {
+		add(w.label(), w.held.Manifests())
 	}
 	return users, ""
 }

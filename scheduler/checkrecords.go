@@ -123,11 +123,11 @@ func (h holds) addJob(j *Job) {
 	}
 }
 
-// liveHolds returns the values of live tasks, checkpoints, open jobs, schedules and deployments.
+// liveHolds returns the values of lasting work and of checkpoints.
 func (s *State) liveHolds() holds {
 	h := holds{}
-	for _, t := range s.live.where((*TaskRecord).holds) {
-		h.addTask(t)
+	for w := range s.lasting(forHolds) {
+		h.add(w.held.Manifests()...)
 	}
 	var saving []string
 	for task := range s.checkpoints.byTask { // sorted below
@@ -136,18 +136,6 @@ func (s *State) liveHolds() holds {
 	slices.Sort(saving)
 	for _, task := range saving {
 		h.add(s.FilesOfCheckpoints(task)...)
-	}
-	for _, j := range s.OpenJobs() {
-		h.addJob(j)
-	}
-	for _, x := range s.steps.all() {
-		h.add(x.heldValues()...)
-	}
-	for _, x := range s.Schedules() {
-		h.add(x.Task.Options.attached().Manifests()...)
-	}
-	for _, d := range s.deployments.versions("") {
-		h.add(d.Attached.Manifests()...)
 	}
 	return h
 }

@@ -214,15 +214,19 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 			return "the waiting task " + t.ID, method
 		}
 	}
-	for _, x := range s.Schedules() {
-		if !x.Task.callsMethod() || !matches(pattern, x.Task.Namespace) {
-			continue
-		}
-		if method := kinds.CallIn(x.Task.Body); wanted(method) {
-			return "schedule " + x.Name, method
+	for w := range s.lasting(forCallers) {
+		if method := kinds.CallIn(w.next.Body); w.callsIn(pattern) && wanted(method) {
+			return w.label(), method
 		}
 	}
 	return "", ""
+}
+
+// callsIn reports whether some work will call a method in a namespace of a pattern.
+func (w *lastingWork) callsIn(pattern string) bool {
+	return slices.ContainsFunc(w.namespaces, func(name string) bool {
+		return callsMethod(name, "", w.next.Options) && matches(pattern, name)
+	})
 }
 
 // switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed afterwards.

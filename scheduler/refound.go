@@ -159,13 +159,9 @@ func (a *accessControl) refound(c *Refounding, at moment) Result {
 // keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which would
 // lose its rights together with the member.
 func (s *State) keepRightsOfNodes() {
+	hasWork := s.requesters(forNodeKeys)
 	for _, m := range s.access.trust.Members {
-		id := NodePrefix + m.Node
-		hasSchedule := slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id })
-		hasDeployment := slices.ContainsFunc(s.Deployments(), func(d *Deployment) bool { return d.By == id })
-		hasTask := len(s.live.where(func(t *TaskRecord) bool { return t.By == id })) > 0
-		hasLoop := slices.ContainsFunc(s.steps.loops, func(x *stepRecord) bool { return x.by == id })
-		if hasLoop || hasSchedule || hasDeployment || hasTask {
+		if id := NodePrefix + m.Node; hasWork[id] {
 			s.access.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"strconv"
 
-	"farm/internal/chunk"
 	"farm/internal/work/group"
 	"farm/scheduler/internal/heap"
 )
@@ -232,14 +231,6 @@ func (x *stepRecord) nextTimeout(now int64) int64 {
 		return now + second
 	}
 	return 0
-}
-
-// heldValues returns the program and the files that a step holds.
-func (x *stepRecord) heldValues() []*chunk.Manifest {
-	if !x.holds {
-		return nil
-	}
-	return x.task.Options.attached().Manifests()
 }
 
 // releaseCode releases the program and the files of a step that needs them no more.
