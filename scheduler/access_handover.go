@@ -21,7 +21,7 @@ import (
 // ones that have no unfinished work.
 const MaxPredecessors = 1000
 
-// HandOverToken revokes the token From if it still exists, and gives its tasks, jobs, schedules and deployments to the
+// HandOverToken revokes the token From if it still exists, and gives its tasks and all other lasting work to the
 // token To. It needs the level InheritedWork.
 type HandOverToken struct{ From, To string }
 
@@ -153,7 +153,9 @@ func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 			continue
 		}
 		if r := s.couldContinue(heir, &w); r.Code != OK {
-			return refuse(Conflict, "the new token could not submit %s %s: %s", lastingNouns[w.kind], w.name, r.Detail)
+			r = refuse(Conflict, "the new token could not submit %s %s: %s", lastingNouns[w.kind], w.name, r.Detail)
+			r.Detail += w.howToStop()
+			return r
 		}
 	}
 	return Result{Code: OK}
@@ -168,6 +170,8 @@ func (s *State) couldContinue(heir *Token, w *lastingWork) Result {
 		return s.permits(heir, &Deploy{Deployment: *w.deployment})
 	case w.job != nil:
 		return firstRefusal(heir.May(MayRun), heir.coversFold(w.job.Fold))
+	case w.step != nil && !w.step.needsItsToken():
+		return Result{Code: OK}
 	}
 	r := heir.May(MayRun)
 	for _, namespace := range w.namespaces {

@@ -10,6 +10,7 @@ var adminRules = rules[Command]{
 	lends:     no,
 	adds:      never[Command],
 	backlog:   never[Command],
+	holds:     holdsNothing[Command],
 	audit:     nothing[Command], // commands about tokens and trust add their own events
 	review:    nothing[Command],
 	continues: never[Command],
@@ -31,6 +32,7 @@ var enrollRules = rules[*Enroll]{
 	lends:     no,
 	adds:      never[*Enroll],
 	backlog:   never[*Enroll],
+	holds:     holdsNothing[*Enroll],
 	audit:     nothing[*Enroll], // enroll adds the event
 	review:    nothing[*Enroll],
 	continues: never[*Enroll],

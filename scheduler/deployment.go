@@ -61,7 +61,7 @@ type Deploy struct {
 	Deployment Deployment
 	Base       uint64   // present version according to the client, or 0
 	Changed    []string // methods that cannot take all arguments of that version
-	Force      bool     // accept waiting calls and schedules that the new version cannot run, and leave out patterns of a service
+	Force      bool     // accept waiting calls, loops and schedules that the new version cannot run, and leave out patterns of a service
 
 	// The following fields need the level services.
 	Widens string   // pattern of the deployment whose versions the new pattern takes over, or empty
@@ -71,7 +71,7 @@ type Deploy struct {
 // RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the level Deployments.
 type RemoveDeployment struct {
 	Pattern string
-	Force   bool // cancel the waiting calls, and ignore the schedules
+	Force   bool // cancel the waiting calls, and ignore the loops and schedules
 }
 
 // AppendTo implements Command.
@@ -327,8 +327,8 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 		return refuse(NotFound, "there is no deployment %.200s", c.Pattern)
 	}
 	calls := s.callsIn(c.Pattern)
-	if waiting, method := s.findCaller(c.Pattern, calls, func(string) bool { return true }); waiting != "" && !c.Force {
-		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them", waiting, method)
+	if n := s.findCaller(c.Pattern, calls, func(string) bool { return true }); n.caller != "" && !c.Force {
+		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
 	}
 	if left := s.cancelCalls(pendingEvent{name: c.Pattern}, calls); len(left) > 0 {
 		s.switchCalls(left, nil) // as Load would find them

@@ -92,20 +92,25 @@ func (s *State) ownCodeAllowed(c *Submit) Result {
 	if d == nil {
 		return Result{Code: OK}
 	}
-	own := c.Options.Attached
-	var other string
-	switch {
-	case c.Options.hasProgram() && !isSameProgram(own.Program, d.Attached.Program):
-		other = "other code"
-	case own != nil && own.Shared != nil && !sameAttachments(&Attachments{Shared: own.Shared}, &Attachments{Shared: d.Attached.Shared}):
-		other = "other files"
-	case lackedGrant(d.Needs, c.Options.Needs) != "":
-		other = "further grants"
-	default:
+	other := d.differenceTo(c.Options)
+	if other == "" {
 		return Result{Code: OK}
 	}
 	return refuse(Conflict, `namespace %s runs version %d of the deployment %s, but the call brings %s: `+
 		`name only the namespace and the method, or change the deployment with "farm deploy"`, c.Namespace, d.Version, d.Pattern, other)
+}
+
+// differenceTo names what a call brings that the version does not have. It returns "" if there is nothing.
+func (d *Deployment) differenceTo(o *TaskOptions) string {
+	switch own := o.Attached; {
+	case o.hasProgram() && !isSameProgram(own.Program, d.Attached.Program):
+		return "other code"
+	case own != nil && own.Shared != nil && !sameAttachments(&Attachments{Shared: own.Shared}, &Attachments{Shared: d.Attached.Shared}):
+		return "other files"
+	case lackedGrant(d.Needs, o.Needs) != "":
+		return "further grants"
+	}
+	return ""
 }
 
 // isSameProgram reports whether two programs have a common architecture, and are equal for all common ones.
@@ -206,24 +211,40 @@ func (s *State) callsIn(pattern string) []*TaskRecord {
 	return s.live.where(func(t *TaskRecord) bool { return t.callsMethod() && matches(pattern, t.Namespace) })
 }
 
-// findCaller names one of the calls, or a schedule in the namespaces of the pattern, whose method is wanted. It returns ""
-// if there is none.
-func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (caller, called string) {
-	for _, t := range calls {
-		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.cancellationOf(t) == nil {
-			return "the waiting task " + t.ID, method
-		}
-	}
-	for w := range s.lasting(forCallers) {
-		if method := kinds.CallIn(w.next.Body); w.callsIn(pattern) && wanted(method) {
-			return w.label(), method
-		}
-	}
-	return "", ""
+// neededMethod is a method that some work needs. It is zero if there is no such work.
+type neededMethod struct {
+	caller, method string
+	advice         string // for the end of a refusal; can be empty
 }
 
-// callsIn reports whether some work will call a method in a namespace of a pattern.
+// findCaller names a loop, one of the calls, or a schedule in the namespaces of the pattern, whose
+// method is wanted. A loop comes before its cells, because cancelling those would make it fail.
+func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (found neededMethod) {
+	for w := range s.lasting(forCallers) {
+		method := kinds.CallIn(w.next.Body)
+		if !wanted(method) || !w.callsIn(pattern) {
+			continue
+		}
+		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
+		if w.kind == lastingLoop {
+			return found
+		}
+		break
+	}
+	for _, t := range calls {
+		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.cancellationOf(t) == nil {
+			return neededMethod{caller: "the waiting task " + t.ID, method: method}
+		}
+	}
+	return found
+}
+
+// callsIn reports whether some work will call a method in a namespace of a pattern. A failed or
+// stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
 func (w *lastingWork) callsIn(pattern string) bool {
+	if w.step != nil && !w.step.createsCells() {
+		return false
+	}
 	return slices.ContainsFunc(w.namespaces, func(name string) bool {
 		return callsMethod(name, "", w.next.Options) && matches(pattern, name)
 	})

@@ -11,6 +11,7 @@ var deployRules = rules[*Deploy]{
 	lends:     no,
 	adds:      never[*Deploy], // its uploads add the data
 	backlog:   never[*Deploy],
+	holds:     admitsItsValues[*Deploy],
 	audit:     nothing[*Deploy], // switchPattern adds an event for each pattern
 	review:    nothing[*Deploy],
 	continues: never[*Deploy],
@@ -25,6 +26,7 @@ var removeDeploymentRules = rules[*RemoveDeployment]{
 	lends:     no,
 	adds:      never[*RemoveDeployment],
 	backlog:   never[*RemoveDeployment],
+	holds:     holdsNothing[*RemoveDeployment],
 	audit:     (*State).auditRemoveDeployment,
 	review:    nothing[*RemoveDeployment],
 	continues: (*State).deploymentStillCancels,

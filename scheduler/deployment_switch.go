@@ -60,9 +60,9 @@ func (s *State) deploy(c *Deploy) Result {
 		}
 		p.calls = s.callsIn(p.next.Pattern)
 		// Force cannot let such a call fail: the program still has its method, which would run on the fields of the other type.
-		if waiting, method := s.findExcluded(p); waiting != "" {
-			return refuse(Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first",
-				waiting, method, p.next.Pattern, p.next.Type)
+		if n := s.findExcluded(p); n.caller != "" {
+			return refuse(Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first%s",
+				n.caller, n.method, p.next.Pattern, p.next.Type, n.advice)
 		}
 	}
 	if objections := s.objectionsTo(plan); len(objections) > 0 && !c.Force {
@@ -129,10 +129,10 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) Resul
 }
 
 // findExcluded is findCaller for the methods of the types that a pattern ceases to serve.
-func (s *State) findExcluded(p *patternSwitch) (caller, called string) {
+func (s *State) findExcluded(p *patternSwitch) neededMethod {
 	staysTheSame := p.next.Type == p.present().Type && p.next.Pattern == p.from
 	if p.next.Type == "" || staysTheSame { // the search reads the body of each call
-		return "", ""
+		return neededMethod{}
 	}
 	return s.findCaller(p.next.Pattern, p.calls, p.next.excludes)
 }
@@ -151,12 +151,30 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 				"--force separates them, and the others keep their version", p.from, strings.Join(leftOut, ", ")))
 		}
 		cannotRun := func(method string) bool { return !p.next.hasMethod(method) || slices.Contains(p.changed, method) }
-		if waiting, method := s.findCaller(p.next.Pattern, p.calls, cannotRun); waiting != "" {
+		if n := s.findCaller(p.next.Pattern, p.calls, cannotRun); n.caller != "" {
 			texts = append(texts, fmt.Sprintf("%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
-				"under another name, or end its calls first; --force lets them fail", waiting, method))
+				"under another name, or end its calls first; --force lets them fail%s", n.caller, n.method, n.advice))
+		}
+		if text := s.objectionOfOwnCode(&p.next); text != "" {
+			texts = append(texts, text)
 		}
 	}
 	return texts
+}
+
+// objectionOfOwnCode names a running loop whose next cell a version would refuse because of its
+// program, files or grants, or returns "". The tasks of a schedule drop these instead.
+func (s *State) objectionOfOwnCode(next *Deployment) string {
+	for w := range s.lasting(forCallers) {
+		if w.kind != lastingLoop || !w.callsIn(next.Pattern) {
+			continue
+		}
+		if other := next.differenceTo(w.next.Options); other != "" {
+			return fmt.Sprintf("%s brings %s, which the new version would refuse: stop the loop first, and after the switch "+
+				"resume it with only the name of its method; --force lets it fail%s", w.label(), other, w.howToStop())
+		}
+	}
+	return ""
 }
 
 // switchPattern makes the next version the present one.

@@ -53,6 +53,15 @@
 // other files begin with their subject: task, transaction, job, worker, queue, retention, namespace,
 // deployment, blob, access or query.
 //
+// # Tables
+//
+// Two tables replace lists that an author could forget, and a test fails for an empty cell in either:
+//
+//   - Each command has a row with its right, its need of space, the files that it will hold and its
+//     audit event. rules.go has the columns, and the files SUBJECT_rules.go have the rows.
+//   - lasting.go lists the work that keeps a token, code or files after its command, and says which
+//     kinds each check of that work gets.
+//
 // # Namespaces
 //
 // The tasks of a namespace take effect one at a time, in the order of TaskRecord.Order. A namespace

@@ -28,9 +28,19 @@ func (s *State) freeFoldID(t *TaskRecord) {
 	}
 }
 
+// hasFoldOf reports whether a live task folds the results of a task. That need not be "a/fold": the
+// retry of a job replaces it by "a/fold/r1", and a part such as "a/0-3/fold" can outlast it. Below the
+// level countedFolds these keep no results, and fail if the results expire first.
+func (l *liveWork) hasFoldOf(task string, level uint64) bool {
+	if level >= countedFolds {
+		return l.folds[task] > 0
+	}
+	return l.tasks[foldID(task)] != nil
+}
+
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
 func (s *State) awaitsFold(t *TaskRecord) bool {
-	hasLiveFold := s.Level >= distinctFolds && s.tasks[foldID(t.ID)] != nil
+	hasLiveFold := s.Level >= distinctFolds && s.retention.live.hasFoldOf(t.ID, s.Level)
 	return s.unfolded[t.ID] || hasLiveFold
 }
 

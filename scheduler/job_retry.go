@@ -307,6 +307,9 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if (s.OnlyUnfolded(t) || t.lacksAttachments()) && len(c.Items) > 0 {
 		return refuse(Conflict, "other tasks have replaced task %s", t.ID)
 	}
+	if s.Level >= countedFolds && len(c.Items) > 0 && s.lacksResultsToFold(t) { // they have expired since the leader looked
+		return refuse(Conflict, "task %s, whose results task %s folds, is no longer kept: retry the job again for its other tasks", t.FoldOf, t.ID)
+	}
 	if t.State == Cancelled && len(c.Items) == 0 && s.Level >= WholeJobs {
 		return refuse(Conflict, "task %s cannot run again, because job %s is not being resumed", t.ID, t.Job)
 	}

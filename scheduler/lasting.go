@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"math"
 	"slices"
 )
@@ -47,7 +48,7 @@ const exempt = math.MaxUint64
 // of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty cell.
 var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	forCallers: {
-		lastingLoop:       exempt, // missing
+		lastingLoop:       loopsAsCallers,
 		lastingStep:       exempt, // its cells are tasks, and a resumption checks each call
 		lastingDeployment: exempt, // it calls nothing by itself
 		lastingVersion:    exempt, // likewise
@@ -56,7 +57,7 @@ var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 		lastingTask:       exempt, // findCaller gets the calls, which a switch needs anyway
 	},
 	forHeir: {
-		lastingLoop:       exempt, // missing
+		lastingLoop:       lastingTokens,
 		lastingStep:       exempt, // its cells are tasks, and a resumption checks each task
 		lastingDeployment: FirstLevel,
 		lastingVersion:    exempt, // a rollback has the token of its own client
@@ -74,26 +75,26 @@ var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 		lastingTask:       FirstLevel,
 	},
 	forExpiredTokens: {
-		lastingLoop:       exempt, // missing
+		lastingLoop:       lastingTokens,
 		lastingStep:       exempt, // it uses its token only for some entries after a command of that token
 		lastingDeployment: FirstLevel,
 		lastingVersion:    exempt, // a rollback has the token of its own client
 		lastingSchedule:   FirstLevel,
-		lastingJob:        exempt, // missing
+		lastingJob:        lastingTokens, // its fold tasks have its token
 		lastingTask:       FirstLevel,
 	},
 	forNodeKeys: {
 		lastingLoop:       FirstLevel,
-		lastingStep:       exempt, // missing
+		lastingStep:       FirstLevel,
 		lastingDeployment: FirstLevel,
 		lastingVersion:    exempt, // a rollback has the token of its own client
 		lastingSchedule:   FirstLevel,
-		lastingJob:        exempt, // missing
+		lastingJob:        FirstLevel,
 		lastingTask:       FirstLevel,
 	},
 	forChunkUsers: {
 		lastingLoop:       FirstLevel,
-		lastingStep:       exempt, // missing
+		lastingStep:       FirstLevel,
 		lastingDeployment: FirstLevel,
 		lastingVersion:    FirstLevel,
 		lastingSchedule:   FirstLevel,
@@ -216,6 +217,34 @@ func (t *TaskRecord) asLasting() lastingWork {
 		w.held = t.Options.Attached
 	}
 	return w
+}
+
+// createsCells reports whether a loop will create further cells without another command.
+func (x *stepRecord) createsCells() bool {
+	switch {
+	case x.undone || x.ending || x.hasSucceeded():
+		return false
+	case x.resumeFrom != 0, x.round > x.done && x.lacksCells() && !x.refused:
+		return true
+	}
+	return !x.needsRepair() && !x.stopping && x.round < x.rounds
+}
+
+// needsItsToken reports whether a loop runs, or can go on when its failed tasks are retried. A stopped
+// loop continues only with an OpenStep, which gives it the token of that command.
+func (x *stepRecord) needsItsToken() bool {
+	return !x.undone && !x.ending && !x.hasSucceeded() && !x.isStopped()
+}
+
+// howToStop returns the advice for a loop that stands in the way of a command, or "" for other work.
+func (w *lastingWork) howToStop() string {
+	switch {
+	case w.kind != lastingLoop:
+		return ""
+	case w.step.needsRepair():
+		return fmt.Sprintf(`; to stop the failed loop, resume it, and then use "farm task cancel %s"`, w.name)
+	}
+	return fmt.Sprintf(`; "farm task cancel %s" stops the loop at the end of its round`, w.name)
 }
 
 // plain returns the open steps that are no loops, the oldest first.

@@ -2,8 +2,12 @@ package scheduler
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
 )
 
 func TestEachCheckDecidesEachKind(t *testing.T) {
@@ -20,5 +24,248 @@ func TestEachCheckDecidesEachKind(t *testing.T) {
 	}
 	if strings.Contains(string(source), " exempt,\n") {
 		t.Error("an exempt cell lacks its reason")
+	}
+}
+
+// loopInBank is a bank at level 9 with the loop "l" of the token ci, which is in its first round.
+type loopInBank struct {
+	*bank
+	open *OpenStep
+}
+
+// newLoopInBank lets the loop call A.Tick. It brings a program unless that is empty.
+func newLoopInBank(t *testing.T, program string, group ...string) *loopInBank {
+	s := &loopInBank{newStepBank(t), &OpenStep{ID: "l", Group: group, Rounds: 3, Task: methodCall("", "", "A.Tick", program)}}
+	s.want(OK, s.ci, s.open)
+	return s
+}
+
+// leaveOnlyAMessage ends the cells of the round. The first one sends A.Pay to its own namespace.
+func (s *loopInBank) leaveOnlyAMessage(id string) {
+	s.t.Helper()
+	first := s.open.Group[0]
+	s.send(s.state.Head(first).ID, methodCall(id, first, "A.Pay", ""))
+	for _, name := range s.open.Group[1:] {
+		s.send(s.state.Head(name).ID)
+	}
+}
+
+func (s *loopInBank) wantLoop(state TaskState, done uint64) {
+	s.t.Helper()
+	if x := s.state.StepInfo("l", nil); x.State != state || x.Done != done {
+		s.t.Fatalf("the loop is %+v, want %v after %d rounds", x, state, done)
+	}
+}
+
+// wantConflict checks that a command is refused with all the given words.
+func (s *securedState) wantConflict(token string, c Command, words ...string) {
+	s.t.Helper()
+	r := mustLoad(s.state.settled()).Step(WithToken(token, c))
+	for _, word := range words {
+		if !strings.Contains(r.Detail, word) {
+			s.t.Errorf("%T: the refusal %q lacks %q", c, r.Detail, word)
+		}
+	}
+	s.want(Conflict, token, c)
+}
+
+// strandingCommands returns the commands after which the deployment of a bank cannot run A.Tick.
+func strandingCommands() []Command {
+	changed := deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tick")
+	changed.Changed = []string{"A.Tick"}
+	typed := deployCommand("acct-*", "v2", 1, "B.Pay")
+	typed.Deployment.Type, typed.Force = "B", true
+	return []Command{deployCommand("acct-*", "v2", 1, "A.Pay"), changed, typed, &RemoveDeployment{Pattern: "acct-*"}}
+}
+
+func TestDeploymentRespectsARunningLoop(t *testing.T) {
+	s := newLoopInBank(t, "", "acct-1")
+	s.want(OK, "", &RaiseLevel{loopsAsCallers})
+	for _, c := range strandingCommands() {
+		s.wantConflict(s.ci, c, "loop l calls A.Tick", `"farm task cancel l"`) // rather than its waiting cell
+	}
+	s.leaveOnlyAMessage("slow")
+	renamed := deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tock")
+	s.wantConflict(s.ci, renamed, "loop l calls A.Tick")
+	s.want(OK, s.ci, deployCommand("log", "v0", 0, "B.Add")) // another pattern
+
+	s.want(OK, s.ci, &ChangeStep{ID: "l", Change: StopStep})
+	s.want(OK, s.ci, renamed)
+	s.send("slow")
+	s.wantLoop(Cancelled, 1)
+	s.want(NotFound, s.ci, s.open)
+	s.open.Resume, s.open.Task = true, methodCall("", "", "A.Tock", "")
+	s.want(OK, s.ci, s.open)
+	s.send(s.state.Head("acct-1").ID)
+	s.wantLoop(Running, 2)
+}
+
+func TestDeploymentThatStrandsALoop(t *testing.T) {
+	for level, force := range map[uint64]bool{loopsAsCallers - 1: false, loopsAsCallers: true} {
+		s := newLoopInBank(t, "", "acct-1")
+		s.state.Step(&RaiseLevel{level})
+		s.leaveOnlyAMessage("slow")
+		renamed := deployCommand("acct-*", "v2", 1, "A.Pay")
+		renamed.Force = force
+		s.want(OK, s.ci, renamed)
+		s.send("slow")
+		s.wantLoop(Failed, 1)
+	}
+}
+
+func TestLoopsThatLetADeploymentPass(t *testing.T) {
+	for name, prepare := range map[string]func(*loopInBank){
+		"failed": func(s *loopInBank) { s.report(s.state.Head("acct-1").ID, Complete{Status: Permanent}) },
+		"in its last round": func(s *loopInBank) {
+			s.send(s.state.Head("acct-1").ID)
+			s.send(s.state.Head("acct-1").ID)
+			s.leaveOnlyAMessage("slow")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newLoopInBank(t, "", "acct-1")
+			s.want(OK, "", &RaiseLevel{loopsAsCallers})
+			prepare(s)
+			s.want(OK, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tock"))
+		})
+	}
+	s := newLoopInBank(t, "", "acct-1")
+	s.want(OK, "", &RaiseLevel{loopsAsCallers})
+	s.want(OK, s.ci, deployCommand("acct-*", "v2", 1, "A.Tick"))
+	s.send(s.state.Head("acct-1").ID)
+	s.wantProgram(s.state.Head("acct-1").ID, "v2")
+}
+
+func TestDeploymentRespectsTheProgramOfALoop(t *testing.T) {
+	for _, c := range []struct {
+		namespace, pattern string
+		base               uint64
+	}{{"acct-1", "acct-*", 1}, {"log", "log", 0}} {
+		s := newLoopInBank(t, "v1", c.namespace)
+		deploy := deployCommand(c.pattern, "v2", c.base, "A.Pay", "A.Tick")
+		if r := mustLoad(s.state.settled()).Step(deploy); r.Code != OK {
+			t.Errorf("at level 9, the deployment gets %+v", r)
+		}
+		s.want(OK, "", &RaiseLevel{loopsAsCallers})
+		s.wantConflict(s.ci, deploy, "loop l brings other code", `"farm task cancel l"`)
+		s.want(OK, s.ci, &ChangeStep{ID: "l", Change: StopStep})
+		s.want(OK, s.ci, deploy)
+		s.send(s.state.Head(c.namespace).ID)
+		s.open.Resume, s.open.Task = true, methodCall("", "", "A.Tick", "")
+		s.want(OK, s.ci, s.open)
+		s.send(s.state.Head(c.namespace).ID)
+		s.wantLoop(Running, 2)
+	}
+}
+
+// newLoopOfCells returns a bank whose token web has a loop in two namespaces. Only the cell in a0 is live.
+func newLoopOfCells(t *testing.T, lifetime int64) *loopInBank {
+	s := &loopInBank{newStepBank(t), &OpenStep{ID: "l", Group: []string{"b0", "a0"}, Rounds: 3, Task: &Submit{Kind: Run}}}
+	s.web = s.runner("old", lifetime, "a*", "b*")
+	s.want(OK, s.web, s.open)
+	s.send(s.state.Head("b0").ID)
+	return s
+}
+
+func TestHandOverChecksLoops(t *testing.T) {
+	s := newLoopOfCells(t, 0)
+	toNarrow := &HandOverToken{s.web, s.runner("narrow", 0, "a*")}
+	if r := mustLoad(s.state.settled()).Step(toNarrow); r.Code != OK {
+		t.Errorf("at level 9, the hand-over gets %+v", r)
+	}
+	s.want(OK, "", &RaiseLevel{lastingTokens})
+	s.wantConflict(s.admin, toNarrow, "loop l", "b0", `"farm task cancel l"`)
+	s.report(s.state.Head("a0").ID, Complete{Status: Permanent})
+	s.wantConflict(s.admin, toNarrow, "loop l", "resume it")
+
+	s.open.Resume = true
+	s.want(OK, s.web, s.open)
+	toNarrow.From = s.runner("wide", 0, "a*", "b*")
+	s.want(OK, s.admin, &HandOverToken{s.web, toNarrow.From})
+	s.send(s.state.Head("a0").ID)
+	s.wantLoop(Running, 1)
+	s.send(s.state.Head("b0").ID)
+	s.wantConflict(s.admin, toNarrow, "loop l") // the inherited loop counts too
+
+	s.want(OK, s.admin, &ChangeStep{ID: "l", Change: StopStep})
+	s.send(s.state.Head("a0").ID)
+	s.want(OK, s.admin, toNarrow)
+	s.want(OK, s.admin, s.open)
+	s.wantLoop(Running, 2)
+}
+
+func TestHeirOfALoopNeedsTheAllowance(t *testing.T) {
+	s := newLoopInBank(t, "v0", "log")
+	s.want(OK, "", &RaiseLevel{lastingTokens})
+	s.want(OK, s.ci, &RemoveDeployment{Pattern: "acct-*"})
+	s.report(s.state.Head("log").ID, Complete{Status: Permanent})
+	s.wantConflict(s.admin, &HandOverToken{s.ci, s.runner("plain", 0, "*")}, "loop l", "may not run programs")
+}
+
+func TestLoopsAndJobsKeepTheirExpiredTokens(t *testing.T) {
+	for level, keeps := range map[uint64]bool{lastingTokens - 1: false, lastingTokens: true} {
+		s := newLoopOfCells(t, 60*second)
+		cell := s.state.Head("a0").ID
+		s.report(cell, Complete{Status: Permanent})
+		mapper, idle := s.runner("mapper", 60*second, "*"), s.runner("idle", 60*second, "*")
+		s.want(OK, mapper, &OpenJob{ID: "j", Fold: "sum"})
+		s.state.Step(&RaiseLevel{level})
+		s.state.Advance(s.state.Clock + 2*ExpiredTokenRetention)
+		s.runner("next", 0, "*") // a new token removes the outdated ones
+		for token, want := range map[string]bool{s.web: keeps, mapper: keeps, idle: false} {
+			if got := s.state.Token(token) != nil; got != want {
+				t.Errorf("level %d: token %s is kept: %t", level, token, got)
+			}
+		}
+		s.want(OK, s.admin, &Retry{ID: cell})
+		s.send(cell)
+		s.wantLoop(map[bool]TaskState{false: Failed, true: Running}[keeps], 1)
+	}
+}
+
+func TestRestoredJobsAndStepsKeepTheRightsOfANode(t *testing.T) {
+	for _, c := range []Command{&OpenJob{ID: "j", Fold: "sum"}, &OpenStep{ID: "s", Group: trio}} {
+		s := newStepBank(t)
+		s.want(OK, NodePrefix+"n1", c)
+		restore := refounding(s.state.Today())
+		restore.Member.Node = "other"
+		if err := s.state.Refound(restore); err != nil {
+			t.Fatal(err)
+		}
+		if r := s.state.PermitsNamespace(NodePrefix+"n1", "sum"); r.Code != OK {
+			t.Errorf("%T: its tasks get %+v", c, r)
+		}
+	}
+}
+
+// Each kind of work holds a program of its own.
+func TestLastingWorkUsesItsChunks(t *testing.T) {
+	s := newStepBank(t)
+	for _, program := range []string{"job", "loop", "schedule", "step", "task"} {
+		s.want(OK, "", uploadOf(program))
+	}
+	s.want(OK, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay"))
+	s.want(OK, s.admin, &OpenJob{ID: "j", Work: string(kinds.Program), Attached: programOf("job")})
+	s.want(OK, s.admin, &OpenStep{ID: "l", Group: trio[:1], Rounds: 2, Task: methodCall("", "", "A.Tick", "loop")})
+	s.want(OK, s.admin, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "log", "A.Tick", "schedule")})
+	s.want(OK, s.admin, &OpenStep{ID: "s", Group: trio[1:]})
+	s.want(OK, s.admin, &Submit{ID: "s-0", Namespace: "c1", Kind: Run, Step: "s"})
+	s.want(OK, s.admin, &OpenStep{ID: "s", Group: trio[1:], Resume: true, Task: methodCall("", "", "A.Tick", "step")})
+	s.want(OK, s.admin, methodCall("t", "other", "A.Tick", "task"))
+	for program, user := range map[string]string{"v1": "deployment acct-*", "v2": "deployment acct-*", "job": "job j",
+		"loop": "loop l", "schedule": "schedule fee", "step": "step s", "task": "task t"} {
+		if got := s.state.usersOf(chunk.HashOf([]byte(program))); !slices.Contains(got, user) {
+			t.Errorf("the users of the program %s are %q, want %s", program, got, user)
+		}
+	}
+	var listed []lastingKind
+	for w := range s.state.lasting(forHolds) {
+		listed = append(listed, w.kind)
+	}
+	if listed = slices.Compact(listed); len(listed) != int(lastingKinds) {
+		t.Errorf("the list has only the kinds %v", listed)
+	}
+	if err := s.state.CheckRecords(neverStop); err != nil {
+		t.Error(err)
 	}
 }

@@ -353,6 +353,17 @@ const (
 	keptResources = 10
 	// skippedWaves is the level from which a loop passes waves that have no task. See steps_loop.go.
 	skippedWaves = 10
+	// admittedValues is the level from which all files that a schedule holds must keep the limits of
+	// files, also those that a deployment replaces. See blob_held.go.
+	admittedValues = 10
+	// loopsAsCallers is the level from which a deployment respects the running loops. See lasting.go.
+	loopsAsCallers = 10
+	// lastingTokens is the level from which a hand-over checks loops, and from which loops and open
+	// jobs keep their expired tokens. See lasting.go.
+	lastingTokens = 10
+	// countedFolds is the level from which every live fold task keeps its results, whatever its ID is.
+	// See job_foldid.go.
+	countedFolds = 10
 )
 
 // RaiseLevel raises the feature level.

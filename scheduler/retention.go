@@ -41,6 +41,7 @@ type liveWork struct {
 	tasks      map[string]*TaskRecord
 	jobs       map[string]*Job
 	unfolded   map[string]bool
+	folds      map[string]int // see liveList.folds
 	dependents map[string]int // see dependencies.count
 }
 
@@ -299,7 +300,7 @@ func (r *retentionStore) expireSoonest(at moment) bool {
 // needed reports whether a finished task must be kept after its retention period: for the fold
 // of its job, or for a live task that depends on it.
 func (r *retentionStore) needed(task string, at moment) bool {
-	awaitsFold := r.live.unfolded[task] || r.live.tasks[foldID(task)] != nil
+	awaitsFold := r.live.unfolded[task] || r.live.hasFoldOf(task, at.level)
 	return awaitsFold || (at.level >= KeptDependencies && r.live.dependents[task] > 0)
 }
 

@@ -24,6 +24,10 @@ type rules[C Command] struct {
 	adds func(*State, C) bool
 	// backlog reports whether the command must wait while the account of memory is full.
 	backlog func(*State, C) bool
+	// holds returns the options whose programs and files the command will hold, so that Step checks
+	// them before anything changes. It returns nil for a command that is refused or repeats another
+	// one, because clients upload only after the answer Missing. See blob_held.go.
+	holds func(*State, C) *TaskOptions
 
 	// audit adds the event of a command that has succeeded in a secured farm.
 	audit func(*State, C)
@@ -56,6 +60,7 @@ type row interface {
 	canLend() bool
 	addsData(*State, Command) bool
 	waitsForMemory(*State, Command) bool
+	heldOptions(*State, Command) *TaskOptions
 	auditCommand(*State, Command)
 	reviewPlaces(*State, Command)
 	stillCancels(*State, Command) bool
@@ -85,6 +90,8 @@ func (r *rules[C]) addsData(s *State, c Command) bool { return r.adds(s, c.(C)) 
 
 func (r *rules[C]) waitsForMemory(s *State, c Command) bool { return r.backlog(s, c.(C)) }
 
+func (r *rules[C]) heldOptions(s *State, c Command) *TaskOptions { return r.holds(s, c.(C)) }
+
 func (r *rules[C]) auditCommand(s *State, c Command) { r.audit(s, c.(C)) }
 
 func (r *rules[C]) reviewPlaces(s *State, c Command) { r.review(s, c.(C)) }
@@ -105,6 +112,11 @@ func noPatterns[C Command](_ *State, t *Token, _ C) Result {
 	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
 }
 
+// admitsItsValues is the cell holds of a command whose own rule checks the very values that it then
+// holds. Missing is one of several answers there, and their order is released.
+func admitsItsValues[C Command](*State, C) *TaskOptions { return nil }
+
+func holdsNothing[C Command](*State, C) *TaskOptions { return nil }
 func startsNothing[C Command](*State, C) startedWork { return startedWork{} }
 func never[C Command](*State, C) bool                { return false }
 func nothing[C Command](*State, C)                   {}
@@ -120,6 +132,7 @@ var nodeRules = rules[Command]{
 	lends:     no,
 	adds:      never[Command],
 	backlog:   never[Command],
+	holds:     holdsNothing[Command],
 	audit:     nothing[Command],
 	review:    nothing[Command],
 	continues: never[Command],
@@ -145,6 +158,7 @@ var raiseLevelRules = rules[*RaiseLevel]{
 	lends:     no,
 	adds:      never[*RaiseLevel],
 	backlog:   never[*RaiseLevel],
+	holds:     holdsNothing[*RaiseLevel],
 	audit:     nothing[*RaiseLevel],
 	review:    (*State).reviewAtNewLevel,
 	continues: never[*RaiseLevel],
@@ -164,6 +178,7 @@ var uploadRules = rules[*Upload]{
 	lends:     no,
 	adds:      (*State).uploadAdds,
 	backlog:   never[*Upload], // chunks are on disk
+	holds:     holdsNothing[*Upload],
 	audit:     nothing[*Upload],
 	review:    nothing[*Upload],
 	continues: never[*Upload],

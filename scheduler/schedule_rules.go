@@ -11,6 +11,7 @@ var putScheduleRules = rules[*PutSchedule]{
 	lends:     no,
 	adds:      func(*State, *PutSchedule) bool { return true },
 	backlog:   (*State).putScheduleWaits,
+	holds:     (*State).heldBySchedule,
 	audit:     (*State).auditPutSchedule,
 	review:    nothing[*PutSchedule],
 	continues: never[*PutSchedule],
@@ -27,6 +28,15 @@ func (s *State) workOfPutSchedule(c *PutSchedule) startedWork { return s.workOfS
 // putScheduleWaits lets a schedule pass as soon as there are backlogs, because it belongs to none.
 func (s *State) putScheduleWaits(*PutSchedule) bool { return s.Level < ownBacklogs }
 
+// heldBySchedule returns the task as it is stored. scheduleAllowed checks the task that would run,
+// which lacks the program and the files that a deployment replaces.
+func (s *State) heldBySchedule(c *PutSchedule) *TaskOptions {
+	if s.scheduleAllowed(c, s.Schedule(c.Name)).Code != OK {
+		return nil
+	}
+	return c.Task.Options
+}
+
 func (s *State) auditPutSchedule(c *PutSchedule) {
 	s.access.audit(s.moment(), userEvents, "schedule.put", c.Name, strings.TrimSpace(c.Spec+" "+c.Zone))
 }
@@ -38,6 +48,7 @@ var changeScheduleRules = rules[*ChangeSchedule]{
 	lends:     yes,
 	adds:      never[*ChangeSchedule], // runNow checks its task
 	backlog:   never[*ChangeSchedule],
+	holds:     holdsNothing[*ChangeSchedule], // runNow checks its task
 	audit:     (*State).auditChangeSchedule,
 	review:    nothing[*ChangeSchedule],
 	continues: never[*ChangeSchedule],

@@ -294,6 +294,7 @@ func emptyState(rec Records) *State {
 		placement:    p,
 		pulled:       map[*NamespaceRecord]*TaskRecord{},
 		tasks:        map[string]*TaskRecord{},
+		live:         liveList{folds: map[string]int{}},
 		jobs:         map[string]*Job{},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
@@ -301,7 +302,7 @@ func emptyState(rec Records) *State {
 	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
-	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
+	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.Level = FirstLevel
 	return s

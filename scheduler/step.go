@@ -173,6 +173,9 @@ func (s *State) Step(c Command) Result {
 	if r := firstRefusal(s.roomForCommand(row, c), s.memoryForCommand(row, c)); r.Code != OK {
 		return r
 	}
+	if r := s.blobs.canHold(row.heldOptions(s, c), s.Level); r.Code != OK {
+		return r
+	}
 	var r Result
 	switch c := c.(type) {
 	case *Submit:

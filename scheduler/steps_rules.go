@@ -9,6 +9,7 @@ var openStepRules = rules[*OpenStep]{
 	lends:     no, // the task and the token of a step change together
 	adds:      (*State).isNewStep,
 	backlog:   (*State).openStepWaits,
+	holds:     admitsItsValues[*OpenStep],
 	audit:     nothing[*OpenStep],
 	review:    nothing[*OpenStep],
 	continues: (*State).stepStillResumes,
@@ -42,6 +43,7 @@ var changeStepRules = rules[*ChangeStep]{
 	lends:     no,
 	adds:      never[*ChangeStep],
 	backlog:   never[*ChangeStep],
+	holds:     holdsNothing[*ChangeStep],
 	audit:     nothing[*ChangeStep],
 	review:    nothing[*ChangeStep],
 	continues: (*State).stepStillEnds,

@@ -14,6 +14,7 @@ type liveList struct {
 
 	descendants map[string]int // number of subtasks with a derived ID, by the ID of their first ancestor
 	byOrigin    map[string]int // number of messages, see task_origin.go
+	folds       map[string]int // number of fold tasks, by the ID of the task whose results they fold
 }
 
 type liveEntry struct {
@@ -28,6 +29,7 @@ const leastGaps = 64
 func (l *liveList) add(t *TaskRecord) {
 	l.countDescendant(t, 1)
 	l.countMessage(t, 1)
+	l.countFold(t, 1)
 	t.liveIndex = int32(len(l.entries))
 	l.entries = append(l.entries, liveEntry{t.Order, t})
 }
@@ -46,9 +48,16 @@ func (l *liveList) countDescendant(t *TaskRecord, by int) {
 	}
 }
 
+func (l *liveList) countFold(t *TaskRecord, by int) {
+	if t.FoldOf != "" {
+		addToCount(l.folds, t.FoldOf, by)
+	}
+}
+
 func (l *liveList) remove(t *TaskRecord) {
 	l.countDescendant(t, -1)
 	l.countMessage(t, -1)
+	l.countFold(t, -1)
 	l.entries[t.liveIndex].task = nil
 	l.gaps++
 	if l.gaps < max(leastGaps, len(l.entries)/2) {

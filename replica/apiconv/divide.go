@@ -50,7 +50,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	}
 	j := s.Job(t.Job)
 	if t.FoldOf != "" {
-		c.Parts = partsOfFold(s, j, t)
+		addFoldFailure(s, j, t, c)
 		return
 	}
 	addFailedInputs(s, c)

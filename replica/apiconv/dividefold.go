@@ -20,6 +20,19 @@ const (
 	foldParts = 16
 )
 
+// addFoldFailure completes the report of a fold task. A fold without its results gets work that no
+// worker can decode, so the report lacks the real cause.
+func addFoldFailure(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord, c *scheduler.Complete) {
+	if c.Status != scheduler.Permanent || s.InputOf(t, t.FoldOf) != nil {
+		c.Parts = partsOfFold(s, j, t)
+		return
+	}
+	lost := &api.TaskError{Kind: "internal", Message: fmt.Sprintf("the results of task %s are no longer kept, so the fold lacks them", t.FoldOf)}
+	if outcome, err := proto.Marshal(&api.Outcome{Error: lost}); err == nil {
+		c.Cause, c.Outcome = lost.Kind+": "+lost.Message, outcome
+	}
+}
+
 // partsOfFold returns the parts of a fold task that has failed, or nil if it has only one result. The first
 // element is the task itself, with the last results.
 func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) (parts []scheduler.Part) {

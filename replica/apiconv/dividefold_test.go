@@ -133,3 +133,34 @@ func TestFoldThatAlwaysFails(t *testing.T) {
 		}
 	}
 }
+
+// At level 9, the results can go while the retry of their fold waits.
+func TestFoldWithoutResultsNamesTheCause(t *testing.T) {
+	w := newJobWorld(t, 1, 9)
+	end := func(id string, status scheduler.Status, done uint64) {
+		x := w.Task(id)
+		c := &scheduler.Complete{Task: id, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Epoch: x.Epoch,
+			Status: status, InputsDone: done, Cause: "internal: the worker cannot decode the task"}
+		AddParts(w.State, c)
+		w.Step(c)
+	}
+	w.Step(&scheduler.OpenJob{ID: "k", Fold: "sum"})
+	w.Step(&scheduler.Submit{ID: "a", Job: "k", Kind: scheduler.Run, Inputs: 2})
+	w.Step(&scheduler.SealJob{ID: "k", Total: 1})
+	end("a", scheduler.Permanent, 1)
+	end("a/fold", scheduler.Permanent, 0)
+	w.Step(&scheduler.Replace{Job: "k", Round: 1, Task: "a/fold", Last: true, Items: []scheduler.Replacement{{ID: "a/fold/r1"}}})
+	w.Step(&scheduler.RemoveTask{ID: "a"})
+	end("a/fold/r1", scheduler.Permanent, 0)
+
+	const want = "the results of task a are no longer kept, so the fold lacks them"
+	if got := Task(w.Task("a/fold/r1")).GetError().GetMessage(); got != want {
+		t.Errorf("the error is %q, want %q", got, want)
+	}
+	if got := Task(w.Task("a/fold")).GetError().GetMessage(); got == want {
+		t.Error("a fold that had its results has lost its own error")
+	}
+	if j := w.Job("k"); j.Finished == 0 || j.FoldFailed != 1 {
+		t.Errorf("the job is %+v", j)
+	}
+}

@@ -42,6 +42,8 @@ func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
 			}
 		}
 		transfer.FoldInputs(a, &o, own.GetFoldPart())
+	default:
+		a.Work = []byte(unreadableWork) // the fold would succeed without these results
 	}
 }
 
