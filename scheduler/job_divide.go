@@ -90,6 +90,9 @@ func (s *State) partsAllowed(t *TaskRecord, parts []Part) bool {
 		if i > 0 && (taken[p.ID] || !validID(p.ID, s.Level) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
 			return false
 		}
+		if i > 0 && s.Level >= recordedDescent && s.steps.hasOpenLoop(p.ID) {
+			return false
+		}
 		taken[p.ID] = true
 	}
 	return true

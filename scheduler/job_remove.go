@@ -87,8 +87,9 @@ func (s *State) BeingRemoved(job string) bool {
 }
 
 // owns reports whether a task goes with the job. Tasks that its inputs have submitted do, even if they have not joined
-// it: their IDs are derived from that of the job, so a new job with this ID could not submit its own.
-func (x *removal) owns(t *TaskRecord) bool {
+// it: their IDs are derived from that of the job, so a new job with this ID could not submit its own. See
+// job_descent.go.
+func (x *removal) owns(t *TaskRecord, level uint64) bool {
 	switch {
 	case t == nil: // see isOverwritten
 		return false
@@ -97,12 +98,7 @@ func (x *removal) owns(t *TaskRecord) bool {
 	case t.Job != "":
 		return t.Job == x.job
 	}
-	rest, ok := strings.CutPrefix(t.ID, x.job)
-	if !ok || t.By != x.by {
-		return false
-	}
-	input, _, derived := strings.Cut(rest, "/")
-	return derived && strings.TrimRight(input, "0123456789") == "." && input != "."
+	return t.By == x.by && t.descendsFrom(x.job, level)
 }
 
 func (s *State) removeJob(c *RemoveJob) Result {
@@ -141,13 +137,14 @@ func (s *State) removeJob(c *RemoveJob) Result {
 
 // removalAllowed checks that no live task would go with the job, or needs a task that would.
 func (s *State) removalAllowed(x *removal) Result {
-	if live := s.live.where(x.owns); len(live) > 0 {
+	isOwned := func(t *TaskRecord) bool { return x.owns(t, s.Level) }
+	if live := s.live.where(isOwned); len(live) > 0 {
 		return refuse(Conflict, "job %s has submitted task %s, which has not ended: wait for it, or cancel it first", x.job, live[0].ID)
 	}
 	needed := ""
 	for id := range s.dependencies.count { // only maxima
 		if id > needed && s.tasks[id] == nil {
-			if t := s.Task(id); t != nil && x.owns(t) {
+			if t := s.Task(id); isOwned(t) {
 				needed = id
 			}
 		}
@@ -206,7 +203,7 @@ func (r *retentionStore) removeListed(x *removal, at moment) (work int) {
 		}
 		x.entry++
 		work++
-		if l.isTask() && x.owns(r.task(l.id)) {
+		if l.isTask() && x.owns(r.task(l.id), at.level) {
 			work += r.removeWithJob(l.id, at)
 			f.count(l, -1)
 			*l, freed = listed{kind: listedNothing, at: l.at}, true
@@ -235,7 +232,7 @@ func (r *retentionStore) removeShelved(x *removal, at moment) (work int) {
 		}
 		x.key = keyAfter(&e.listed)
 		work++
-		if x.owns(r.task(e.id)) {
+		if x.owns(r.task(e.id), at.level) {
 			r.shelves.remove(e)
 			work += r.removeWithJob(e.id, at)
 		}
@@ -255,7 +252,7 @@ func (r *retentionStore) removeKept(x *removal, at moment) (work int) {
 		}
 		x.key = key + "\x00"
 		work++
-		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.created && x.owns(r.task(k.id)) {
+		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.created && x.owns(r.task(k.id), at.level) {
 			r.kept.remove(k)
 			work += r.removeWithJob(k.id, at)
 		}

@@ -364,6 +364,9 @@ const (
 	// countedFolds is the level from which every live fold task keeps its results, whatever its ID is.
 	// See job_foldid.go.
 	countedFolds = 10
+	// recordedDescent is the level from which a job's removal spares the tasks that only have IDs like
+	// its subtasks, and from which no part takes the ID of a loop. See job_descent.go.
+	recordedDescent = 10
 )
 
 // RaiseLevel raises the feature level.

@@ -136,6 +136,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		s.markOwnMessage(t, parent)
 		s.setOrigin(t, c, parent)
 	}
+	s.markNamesake(t, parent)
 	s.markLateStart(t)
 	s.markCaller(t)
 	s.linkToStep(t, c, parent)

@@ -83,6 +83,7 @@ const (
 	optSending     = 207
 	optDuplicates  = 210
 	optPlace       = 220
+	optNamesake    = 221
 	optReuseTerms  = 225
 	optRace        = 240
 	optNewest      = optRace
@@ -189,6 +190,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	if o.place != nil {
 		w.put(optPlace, o.place.append(w.scratch[:0]))
+	}
+	if o.namesake {
+		w.put(optNamesake, nil)
 	}
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
 		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))

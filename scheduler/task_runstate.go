@@ -18,6 +18,7 @@ type runState struct {
 	expiredMessage bool            // a failed message of the task has expired, see task_origin.go
 	sentUnordered  bool            // see TaskRecord.SentUnordered
 	postponed      bool            // the worker must repeat its report, see postponeReport
+	namesake       bool            // see job_descent.go
 	messageIndex   int32           // index in State.messages; not stored
 	origin         string          // see task_origin.go
 	files          *chunk.Manifest // see OutputFiles
@@ -120,6 +121,8 @@ func (o *runState) set(tag uint64, r *wire.Reader) bool {
 		o.place = readKeptPlace(r)
 	case optSending:
 		o.sending = readSending(r)
+	case optNamesake:
+		o.namesake = true
 	case optTie:
 		o.tie = readTie(r)
 	case optRanVersion:
@@ -140,5 +143,6 @@ func (o *runState) none() bool {
 	ofMessage := o.ownMessage || o.startsLate || o.origin != "" || o.expiredMessage || o.step != nil || o.sentUnordered
 	ofAttempts := o.race != nil || o.setbacks != nil || o.resumable != nil || o.postponed || o.place != nil
 	ofFiles := o.released || o.files != nil
-	return !explains && !ofMessage && !ofAttempts && !ofFiles && o.confined == nil && o.sending == nil
+	ofDescent := o.confined != nil || o.sending != nil || o.namesake
+	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
 }
