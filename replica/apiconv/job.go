@@ -232,9 +232,10 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 	}
 }
 
-// NextRetrySteps returns the next commands of the retry of a job, or the reason why the job cannot be
+// NextSteps returns the next commands of the retry of a job, or the reason why the job cannot be
 // retried. over reports that no other commands follow.
-func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Replace, over bool, refusal *api.Error) {
+func (r *Retry) NextSteps(s *scheduler.State) (steps []*scheduler.Replace, over bool, refusal *api.Error) {
+	q := r.Request
 	j := s.Job(q.Id)
 	switch {
 	case j == nil:
@@ -261,7 +262,7 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 	case q.Resume:
 		return nil, true, nil
 	}
-	list, over, _ := NextToReplace(s, q)
+	list, over := r.nextTasks(s, j)
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == scheduler.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
@@ -309,34 +310,6 @@ func resizes(q *api.RetryJob, t *scheduler.TaskRecord) bool {
 // withoutItems returns the step of a retry that creates no task in place of t.
 func withoutItems(q *api.RetryJob, t *scheduler.TaskRecord) *scheduler.Replace {
 	return &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, Last: true}
-}
-
-// NextToReplace returns the next failed tasks that a retry of a job must replace. over reports that
-// no others remain, and known that the job exists. Expired tasks cannot be tried again.
-func NextToReplace(s *scheduler.State, q *api.RetryJob) (list []*scheduler.TaskRecord, over, known bool) {
-	j := s.Job(q.Id)
-	switch {
-	case j == nil:
-		return nil, true, false
-	case q.Round < j.Round: // the request repeats an earlier round
-		return nil, true, true
-	}
-	from := uint64(0)
-	for len(list) == 0 && !over {
-		page := s.Unfinished(q.Id, from, failedPerRead)
-		over = len(page) < failedPerRead
-		for _, u := range page {
-			from = u.Order + 1
-			if q.Round == j.Round && u.Order > j.Mark {
-				over = true // later failures belong to the next round
-				break
-			}
-			if t := s.TaskToRetry(u); t != nil {
-				list = append(list, t)
-			}
-		}
-	}
-	return list, over, true
 }
 
 // maxFailureBytes is the approximate size of the inputs and reasons in one list of failures.

@@ -46,12 +46,13 @@ type jobWorld struct {
 	fatal       map[uint64]bool // inputs that end their process
 	failed      map[uint64]bool // inputs that have failed at least once
 	folded      []uint64
-	pending     *api.RetryJob
+	pending     *Retry
 	steps       []*scheduler.Replace // next steps of pending
 
 	unfoldable map[uint64]bool // results for which the fold fails
 	slow       map[uint64]bool // inputs after which a batch yields
 	runs       map[uint64]int  // how often each input has run
+	started    []uint64        // inputs in the order of their runs
 }
 
 func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
@@ -187,6 +188,7 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 			break
 		}
 		w.runs[n]++
+		w.started = append(w.started, n)
 		if w.fatal[n] {
 			o, c.Status, c.InputsDone = &api.Outcome{}, scheduler.Failure, 0
 			break
@@ -208,10 +210,10 @@ func (w *jobWorld) call(t *scheduler.TaskRecord, c *scheduler.Complete) {
 // retry takes one step of a retry, so that other events happen between its steps.
 func (w *jobWorld) retry(resume bool) {
 	if w.pending == nil {
-		w.pending = &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume}
+		w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume}}
 	}
-	if len(w.steps) == 0 {
-		w.steps, _, _ = NextRetrySteps(w.State, w.pending)
+	for over := false; len(w.steps) == 0 && !over; {
+		w.steps, over, _ = w.pending.NextSteps(w.State)
 	}
 	if len(w.steps) == 0 || w.do(w.steps[0]).Code != scheduler.OK {
 		w.pending, w.steps = nil, nil

@@ -162,7 +162,7 @@ func TestRetryRaisesLimits(t *testing.T) {
 		w.do(&scheduler.Complete{Task: "j.0", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Failure})
 		w.do(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
 		w.do(&scheduler.CancelJob{ID: "j"})
-		w.pending = &api.RetryJob{Id: "j", Round: 1, Resume: true, LeastTimeout: int64(time.Minute)}
+		w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: 1, Resume: true, LeastTimeout: int64(time.Minute)}}
 		for w.pending != nil {
 			w.retry(true)
 		}

@@ -129,18 +129,22 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 	if !n.router.AwaitCurrent(c) { // a state that is behind can have nothing to retry
 		return
 	}
-	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
-	for over, first := false, true; !over; first = false {
+	retry := &apiconv.Retry{Request: q}
+	for over, permitted := false, false; !over; {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
-		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
+		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = retry.NextSteps(s) })
 		if refusal != nil {
 			c.FailWith(refusal)
 			return
 		}
-		if first && len(steps) > 0 && !n.mayRetry(c, q.Id) {
+		if len(steps) == 0 {
+			continue
+		}
+		if !permitted && !n.mayRetry(c, q.Id) {
 			return
 		}
+		permitted = true
 		for _, cmd := range steps {
 			if err := n.store.Commit(n.life.Ctx, c.Request(cmd)); err != nil {
 				n.router.Retry(c, err)
