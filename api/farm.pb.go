@@ -11775,6 +11775,7 @@ type Straggler struct {
 	Typical       int64                  `protobuf:"varint,9,opt,name=typical,proto3" json:"typical,omitempty"`                                  // median nanoseconds for one input in the job's last successful tasks
 	CanSpeculate  bool                   `protobuf:"varint,1213,opt,name=can_speculate,json=canSpeculate,proto3" json:"can_speculate,omitempty"` // it could get a second attempt if its job asked for that
 	FailedOn      string                 `protobuf:"bytes,1214,opt,name=failed_on,json=failedOn,proto3" json:"failed_on,omitempty"`              // worker on which another attempt of the task has failed meanwhile, or empty
+	WillYield     bool                   `protobuf:"varint,10,opt,name=will_yield,json=willYield,proto3" json:"will_yield,omitempty"`            // it gives its unstarted inputs to new tasks when its running input ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11884,6 +11885,13 @@ func (x *Straggler) GetFailedOn() string {
 		return x.FailedOn
 	}
 	return ""
+}
+
+func (x *Straggler) GetWillYield() bool {
+	if x != nil {
+		return x.WillYield
+	}
+	return false
 }
 
 // JobWait is the reason why a job waits.
@@ -20621,7 +20629,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x01(\x04R\x04done\x12\x1a\n" +
 	"\bfailures\x18\x03 \x01(\x04R\bfailures\x12\x12\n" +
 	"\x04mean\x18\x04 \x01(\x03R\x04mean\x12\x14\n" +
-	"\x05rests\x18\x05 \x01(\bR\x05rests\"\x91\x02\n" +
+	"\x05rests\x18\x05 \x01(\bR\x05rests\"\xb0\x02\n" +
 	"\tStraggler\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x16\n" +
@@ -20633,7 +20641,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x03age\x18\b \x01(\x03R\x03age\x12\x18\n" +
 	"\atypical\x18\t \x01(\x03R\atypical\x12$\n" +
 	"\rcan_speculate\x18\xbd\t \x01(\bR\fcanSpeculate\x12\x1c\n" +
-	"\tfailed_on\x18\xbe\t \x01(\tR\bfailedOn\"\xb5\x01\n" +
+	"\tfailed_on\x18\xbe\t \x01(\tR\bfailedOn\x12\x1d\n" +
+	"\n" +
+	"will_yield\x18\n" +
+	" \x01(\bR\twillYield\"\xb5\x01\n" +
 	"\aJobWait\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +

@@ -58,7 +58,8 @@ func newJobLists(j *api.Job) *jobLists {
 		l.workers = append(l.workers, JobWorker{w.Id, w.Done, w.Failures, time.Duration(w.Mean), w.Rests})
 	}
 	for _, s := range j.Stragglers {
-		remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
+		remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
+			Age: time.Duration(s.Age), WillYield: s.WillYield, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
 		l.stragglers = append(l.stragglers, Straggler{s.Task, s.Worker, s.Node, s.First, s.Inputs, s.Input, time.Duration(s.Age), time.Duration(s.Typical), remedy})
 	}
 	return l

@@ -3,6 +3,7 @@ package apiconv
 import (
 	"farm/api"
 	"farm/internal/taskopts/batches"
+	"farm/internal/work/feature"
 	"farm/scheduler"
 )
 
@@ -13,6 +14,25 @@ const (
 	tasksPerSlot = 4
 	leastYielded = 4
 )
+
+// maxYieldingAttempts is the number of attempts after which a batch runs all its inputs. A batch whose
+// yields the scheduler has to discard, for example because of a taken ID, would otherwise never end.
+const maxYieldingAttempts = 20
+
+// MayYield returns api.Assign.MayYield for an attempt.
+func MayYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
+	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
+	return isPrivateBatch && feature.Yields.In(s.Level) && t.Attempt <= maxYieldingAttempts
+}
+
+// WillYield reports whether a slow attempt is meant to yield when its running input ends.
+func WillYield(s *scheduler.State, t *scheduler.TaskRecord) bool {
+	if !MayYield(s, t) {
+		return false
+	}
+	work, err := Work(t)
+	return err == nil && batches.IsAutomatic(work)
+}
 
 // addYieldedParts completes the Yield of a report, and leaves only the started inputs in the batch.
 // An invalid Yield gets no parts, so that the scheduler discards the attempt.

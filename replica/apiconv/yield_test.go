@@ -146,3 +146,26 @@ func TestImpossibleYieldLosesNoInput(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAutomaticBatchesWillYield(t *testing.T) {
+	level := feature.Yields.Level()
+	for name, c := range map[string]struct {
+		level uint64
+		work  *api.Work
+		want  bool
+	}{
+		"automatic":        {level, &api.Work{Automatic: true}, true},
+		"a chosen size":    {level, &api.Work{}, false},
+		"an earlier level": {level - 1, &api.Work{Automatic: true}, false},
+	} {
+		w := newJobWorld(t, 1, c.level)
+		w.inputs, w.sent = 2, 2
+		c.work.Divisible, c.work.Inputs = true, [][]byte{[]byte("0"), []byte("1")}
+		submit, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Work: c.work})
+		AddMapSpan(w.State, submit, c.work)
+		w.do(submit)
+		if got := WillYield(w.State, w.Task("j.0")); got != c.want {
+			t.Errorf("%s: WillYield is %t", name, got)
+		}
+	}
+}

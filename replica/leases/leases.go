@@ -546,7 +546,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
-	a.MayYield = mayYield(s, t)
+	a.MayYield = apiconv.MayYield(s, t)
 	a.KnowsSteps = feature.RoundsInCode.In(s.Level)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)

@@ -81,7 +81,7 @@ func (r *reader) stragglersOf(live *liveJob) (list []*api.Straggler) {
 			span := t.InputSpan()
 			list = append(list, &api.Straggler{Job: t.Job, Task: t.ID, Worker: x.worker, Node: x.node, First: span.First, Inputs: span.Count,
 				Input: text.Valid(text.Clip(string(apiconv.OnlyInput(t)), maxStragglerInput)), Age: r.now - x.began, Typical: l.typical,
-				CanSpeculate: s.AwaitsConsent(t, r.now), FailedOn: t.FailedBeside()})
+				CanSpeculate: s.AwaitsConsent(t, r.now), FailedOn: t.FailedBeside(), WillYield: apiconv.WillYield(s, t)})
 		})
 	}
 	return list

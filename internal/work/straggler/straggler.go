@@ -32,22 +32,23 @@ func Describe(first, count uint64, value, worker string, age, typical time.Durat
 // Options has what decides about the remedy for an attempt that hangs.
 type Options struct {
 	Job, Task, Worker string
-	Node              string // node of the worker, or empty
-	Inputs            uint64 // number of inputs in the task
-	CanSpeculate      bool   // the attempt could get a second one if its job asked for that
-	FailedOn          string // worker on which another attempt has failed meanwhile, or empty
+	Node              string        // node of the worker, or empty
+	Inputs            uint64        // number of inputs in the task
+	Age               time.Duration // of the attempt
+	WillYield         bool          // it leaves its unstarted inputs to new tasks when the running one ends
+	CanSpeculate      bool          // the attempt could get a second one if its job asked for that
+	FailedOn          string        // worker on which another attempt has failed meanwhile, or empty
 }
+
+// yieldPatience is the age below which a batch that will yield gets no advice for a hung machine.
+// Its age is about that of one input, and farm spreads the other inputs by itself.
+const yieldPatience = 2 * time.Minute
 
 // Remedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung machine.
 func Remedy(o Options) string {
-	remedy := fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, o.Worker)
-	if o.Node != "" {
-		remedy = fmt.Sprintf(`if that machine hangs, use "farm node drain %s", and then cancel and retry the job`, o.Node)
-	}
-	if o.Inputs > 1 {
-		remedy = `if these inputs are slow themselves, "--chunk 1" lets the next job run them side by side; ` + remedy
-	} else {
-		remedy = "the input may just be slow; " + remedy
+	remedy := forSlowInputs(o)
+	if !o.WillYield || o.Age >= yieldPatience {
+		remedy += "; " + forHungMachine(o)
 	}
 	switch {
 	case o.FailedOn != "":
@@ -56,6 +57,23 @@ func Remedy(o Options) string {
 		return fmt.Sprintf(`%s; if an input may run twice at once and its result is not random, you can instead repeat the command with "--id %s --speculate" among its flags`, remedy, o.Job)
 	}
 	return remedy
+}
+
+func forSlowInputs(o Options) string {
+	switch {
+	case o.WillYield:
+		return "one of these inputs may just be slow, and when it ends, farm gives the unstarted ones to free slots"
+	case o.Inputs > 1:
+		return `if these inputs are slow themselves, "--chunk 1" lets the next job run them side by side`
+	}
+	return "the input may just be slow"
+}
+
+func forHungMachine(o Options) string {
+	if o.Node != "" {
+		return fmt.Sprintf(`if that machine hangs, use "farm node drain %s", and then cancel and retry the job`, o.Node)
+	}
+	return fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, o.Worker)
 }
 
 // NoSecondAttempts is the warning for a job that asks both for second attempts and for a folder to write.

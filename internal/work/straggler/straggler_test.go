@@ -3,6 +3,7 @@ package straggler
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestRemedy(t *testing.T) {
@@ -17,6 +18,15 @@ func TestRemedy(t *testing.T) {
 		o.Job, o.Task, o.Worker = "j", "j.1", "w"
 		if got := Remedy(o); !strings.Contains(got, want) || strings.Contains(got, "--speculate") != o.CanSpeculate {
 			t.Errorf("%+v has the remedy %s; want %s", o, got, want)
+		}
+	}
+}
+
+func TestRemedyForABatchThatWillYield(t *testing.T) {
+	for age, namesDrain := range map[time.Duration]bool{10 * time.Second: false, yieldPatience: true} {
+		got := Remedy(Options{Node: "n", Inputs: 32, WillYield: true, Age: age})
+		if !strings.Contains(got, "free slots") || strings.Contains(got, "--chunk") || strings.Contains(got, "drain") != namesDrain {
+			t.Errorf("after %v, the remedy is: %s", age, got)
 		}
 	}
 }

@@ -106,7 +106,8 @@ func (f *finder) stalledJobs() {
 	for _, s := range f.Overview.GetStalling() {
 		if age := time.Duration(s.Age); age >= MaxStall {
 			what := straggler.Describe(s.First, s.Inputs, "", s.Worker, age, time.Duration(s.Typical))
-			remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
+			remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
+				Age: age, WillYield: s.WillYield, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
 			f.add(Slow, s.Job, remedy, "job %s waits for a straggler: %s", s.Job, what).Task = s.Task
 		}
 	}
