@@ -36,7 +36,7 @@ var gateChoices = map[string]choice{
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
-		"TestStoredReplies", "TestStoredRepliesInABackup", "TestStoredLoops", "TestStoredLoopsInABackup",
+		"TestStoredReplies", "TestStoredRepliesInABackup", "TestStoredLoops", "TestStoredLoopsInABackup", "TestOpenWorkAcrossAnUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestRightsOfTheToken", "TestShownCommandsWork"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
