@@ -339,7 +339,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208, 0}
+	return file_farm_proto_rawDescGZIP(), []int{209, 0}
 }
 
 type Calls struct {
@@ -513,6 +513,7 @@ type Call struct {
 	//	*Call_RotateAuthority
 	//	*Call_Enroll
 	//	*Call_ConfirmBackup
+	//	*Call_Unpause
 	Op            isCall_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1238,6 +1239,15 @@ func (x *Call) GetConfirmBackup() *ConfirmBackup {
 	return nil
 }
 
+func (x *Call) GetUnpause() *Unpause {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Unpause); ok {
+			return x.Unpause
+		}
+	}
+	return nil
+}
+
 type isCall_Op interface {
 	isCall_Op()
 }
@@ -1530,6 +1540,10 @@ type Call_ConfirmBackup struct {
 	ConfirmBackup *ConfirmBackup `protobuf:"bytes,210,opt,name=confirm_backup,json=confirmBackup,proto3,oneof"`
 }
 
+type Call_Unpause struct {
+	Unpause *Unpause `protobuf:"bytes,211,opt,name=unpause,proto3,oneof"`
+}
+
 func (*Call_Submit) isCall_Op() {}
 
 func (*Call_Wait) isCall_Op() {}
@@ -1673,6 +1687,8 @@ func (*Call_RotateAuthority) isCall_Op() {}
 func (*Call_Enroll) isCall_Op() {}
 
 func (*Call_ConfirmBackup) isCall_Op() {}
+
+func (*Call_Unpause) isCall_Op() {}
 
 type Reply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -12617,6 +12633,43 @@ func (x *ConfirmBackup) GetTaken() int64 {
 	return 0
 }
 
+// Unpause ends the pause with which a farm was restored. The reply is empty.
+type Unpause struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Unpause) Reset() {
+	*x = Unpause{}
+	mi := &file_farm_proto_msgTypes[123]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Unpause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Unpause) ProtoMessage() {}
+
+func (x *Unpause) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[123]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
+func (*Unpause) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{123}
+}
+
 type NodeInfo struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -12660,7 +12713,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12672,7 +12725,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12685,7 +12738,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -12919,7 +12972,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12931,7 +12984,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12944,7 +12997,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -12996,7 +13049,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13008,7 +13061,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13021,7 +13074,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13074,7 +13127,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13086,7 +13139,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13099,7 +13152,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 type FenceRequest struct {
@@ -13111,7 +13164,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13123,7 +13176,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13136,7 +13189,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13155,7 +13208,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13167,7 +13220,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13180,7 +13233,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13198,7 +13251,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13210,7 +13263,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13223,7 +13276,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type TidyReply struct {
@@ -13234,7 +13287,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13246,7 +13299,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13259,7 +13312,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13274,7 +13327,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13286,7 +13339,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13299,7 +13352,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13344,7 +13397,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13356,7 +13409,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13369,7 +13422,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13505,7 +13558,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13517,7 +13570,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13530,7 +13583,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13579,7 +13632,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13591,7 +13644,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13604,7 +13657,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13643,7 +13696,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13655,7 +13708,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13668,7 +13721,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13755,7 +13808,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13767,7 +13820,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13780,7 +13833,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Output) GetTask() string {
@@ -13831,7 +13884,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13843,7 +13896,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13856,7 +13909,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Progress) GetTask() string {
@@ -13917,7 +13970,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13929,7 +13982,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13942,7 +13995,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14058,7 +14111,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14070,7 +14123,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14083,7 +14136,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14171,7 +14224,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14183,7 +14236,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14196,7 +14249,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14253,7 +14306,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14265,7 +14318,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14278,7 +14331,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14314,7 +14367,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14326,7 +14379,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14339,7 +14392,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14372,7 +14425,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14384,7 +14437,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14397,7 +14450,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14438,7 +14491,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14450,7 +14503,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14463,7 +14516,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14597,7 +14650,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14609,7 +14662,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14622,7 +14675,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14657,7 +14710,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14669,7 +14722,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14682,7 +14735,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14707,7 +14760,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14719,7 +14772,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14732,7 +14785,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 type Location struct {
@@ -14748,7 +14801,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14760,7 +14813,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14773,7 +14826,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Location) GetCluster() string {
@@ -14821,7 +14874,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14833,7 +14886,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14846,7 +14899,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14870,7 +14923,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14882,7 +14935,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14895,7 +14948,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -14960,7 +15013,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14972,7 +15025,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14985,7 +15038,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Complete) GetTask() string {
@@ -15192,7 +15245,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15204,7 +15257,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15217,7 +15270,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15274,7 +15327,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15286,7 +15339,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15299,7 +15352,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Item) GetKey() string {
@@ -15341,7 +15394,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15353,7 +15406,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15366,7 +15419,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15400,7 +15453,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15412,7 +15465,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15425,7 +15478,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15474,7 +15527,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15486,7 +15539,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15499,7 +15552,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Executable) GetArch() string {
@@ -15527,7 +15580,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15539,7 +15592,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15552,7 +15605,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15587,7 +15640,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15599,7 +15652,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15612,7 +15665,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15648,7 +15701,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15660,7 +15713,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15673,7 +15726,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15714,7 +15767,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15726,7 +15779,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15739,7 +15792,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15767,7 +15820,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15779,7 +15832,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15792,7 +15845,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15828,7 +15881,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15840,7 +15893,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15853,7 +15906,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -15894,7 +15947,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15906,7 +15959,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15919,7 +15972,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -15951,7 +16004,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15963,7 +16016,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15976,7 +16029,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16169,7 +16222,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16181,7 +16234,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16194,7 +16247,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16292,7 +16345,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16304,7 +16357,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16317,7 +16370,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Assign) GetTask() string {
@@ -16705,7 +16758,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16717,7 +16770,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16730,7 +16783,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -16776,7 +16829,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16788,7 +16841,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16801,7 +16854,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16858,7 +16911,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16870,7 +16923,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16883,7 +16936,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -16918,7 +16971,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16930,7 +16983,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16943,7 +16996,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *TimerChange) GetName() string {
@@ -16972,7 +17025,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16984,7 +17037,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16997,7 +17050,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17028,7 +17081,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17040,7 +17093,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17053,7 +17106,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17093,7 +17146,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17105,7 +17158,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17118,7 +17171,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17167,7 +17220,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17179,7 +17232,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17192,7 +17245,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17221,7 +17274,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17233,7 +17286,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17246,7 +17299,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -17282,7 +17335,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17294,7 +17347,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17307,7 +17360,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17344,7 +17397,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17356,7 +17409,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17369,7 +17422,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17416,7 +17469,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17428,7 +17481,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17441,7 +17494,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Commit) GetId() string {
@@ -17484,7 +17537,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17496,7 +17549,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17509,7 +17562,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17560,7 +17613,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17572,7 +17625,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17585,7 +17638,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17627,7 +17680,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17639,7 +17692,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17652,7 +17705,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17680,7 +17733,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17692,7 +17745,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17705,7 +17758,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17738,7 +17791,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17750,7 +17803,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17763,7 +17816,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17822,7 +17875,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17834,7 +17887,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17847,7 +17900,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -17901,7 +17954,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17913,7 +17966,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17926,7 +17979,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 type RemoveRequest struct {
@@ -17938,7 +17991,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17950,7 +18003,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17963,7 +18016,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -17984,7 +18037,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17996,7 +18049,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18009,7 +18062,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18041,7 +18094,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18053,7 +18106,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18066,7 +18119,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 type TrustReply struct {
@@ -18078,7 +18131,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18090,7 +18143,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18103,7 +18156,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18127,7 +18180,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18139,7 +18192,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18152,7 +18205,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Security) GetMode() string {
@@ -18205,7 +18258,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18217,7 +18270,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18230,7 +18283,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Token) GetId() string {
@@ -18336,7 +18389,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18348,7 +18401,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18361,7 +18414,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18395,7 +18448,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18407,7 +18460,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18420,7 +18473,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18439,7 +18492,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18451,7 +18504,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18464,7 +18517,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18483,7 +18536,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18495,7 +18548,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18508,7 +18561,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18530,7 +18583,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18542,7 +18595,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18555,7 +18608,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18582,7 +18635,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18594,7 +18647,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18607,7 +18660,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18627,7 +18680,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18639,7 +18692,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18652,7 +18705,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18671,7 +18724,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18683,7 +18736,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18696,7 +18749,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18720,7 +18773,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18732,7 +18785,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18745,7 +18798,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18800,7 +18853,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18812,7 +18865,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18825,7 +18878,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18844,7 +18897,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18856,7 +18909,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18869,7 +18922,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -18882,7 +18935,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18894,7 +18947,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18907,7 +18960,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -18929,7 +18982,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18941,7 +18994,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18954,7 +19007,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Enroll) GetNode() string {
@@ -18987,7 +19040,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18999,7 +19052,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19012,7 +19065,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19025,7 +19078,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19037,7 +19090,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19050,7 +19103,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19077,7 +19130,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19089,7 +19142,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19102,7 +19155,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19165,7 +19218,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19177,7 +19230,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19190,7 +19243,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -19217,7 +19270,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19229,7 +19282,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19242,7 +19295,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *GetStep) GetId() string {
@@ -19268,7 +19321,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19280,7 +19333,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19293,7 +19346,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 // Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
@@ -19331,7 +19384,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19343,7 +19396,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19356,7 +19409,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Step) GetId() string {
@@ -19529,7 +19582,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19541,7 +19594,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19554,7 +19607,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -19573,7 +19626,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xe9\x1f\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x98 \n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -19667,7 +19720,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0erequire_tokens\x18\xb9\x01 \x01(\v2\x16.farm.v1.RequireTokensH\x00R\rrequireTokens\x12F\n" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
-	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
+	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackup\x12-\n" +
+	"\aunpause\x18\xd3\x01 \x01(\v2\x10.farm.v1.UnpauseH\x00R\aunpauseB\x04\n" +
 	"\x02op\"\xea\f\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
@@ -20704,7 +20758,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x10\n" +
 	"\x03max\x18\x04 \x01(\x04R\x03max\"%\n" +
 	"\rConfirmBackup\x12\x14\n" +
-	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\xd4\x06\n" +
+	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\t\n" +
+	"\aUnpause\"\xd4\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -21387,7 +21442,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 223)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 224)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -21517,106 +21572,107 @@ var file_farm_proto_goTypes = []any{
 	(*Problem)(nil),           // 125: farm.v1.Problem
 	(*LimitUsage)(nil),        // 126: farm.v1.LimitUsage
 	(*ConfirmBackup)(nil),     // 127: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 128: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 129: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 130: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 131: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 132: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 133: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 134: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 135: farm.v1.TidyReply
-	(*Mark)(nil),              // 136: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 137: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 138: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 139: farm.v1.WatchRequest
-	(*Event)(nil),             // 140: farm.v1.Event
-	(*Output)(nil),            // 141: farm.v1.Output
-	(*Progress)(nil),          // 142: farm.v1.Progress
-	(*FromWorker)(nil),        // 143: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 144: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 145: farm.v1.CheckpointReply
-	(*Use)(nil),               // 146: farm.v1.Use
-	(*SlotShortage)(nil),      // 147: farm.v1.SlotShortage
-	(*Slots)(nil),             // 148: farm.v1.Slots
-	(*Hello)(nil),             // 149: farm.v1.Hello
-	(*Resources)(nil),         // 150: farm.v1.Resources
-	(*Usage)(nil),             // 151: farm.v1.Usage
-	(*LocateRequest)(nil),     // 152: farm.v1.LocateRequest
-	(*Location)(nil),          // 153: farm.v1.Location
-	(*Piece)(nil),             // 154: farm.v1.Piece
-	(*AttemptRef)(nil),        // 155: farm.v1.AttemptRef
-	(*Complete)(nil),          // 156: farm.v1.Complete
-	(*Condition)(nil),         // 157: farm.v1.Condition
-	(*Item)(nil),              // 158: farm.v1.Item
-	(*Manifest)(nil),          // 159: farm.v1.Manifest
-	(*Attachments)(nil),       // 160: farm.v1.Attachments
-	(*Executable)(nil),        // 161: farm.v1.Executable
-	(*OfferParts)(nil),        // 162: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 163: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 164: farm.v1.PutParts
-	(*PartsKept)(nil),         // 165: farm.v1.PartsKept
-	(*GetParts)(nil),          // 166: farm.v1.GetParts
-	(*PartsFound)(nil),        // 167: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 168: farm.v1.ToWorker
-	(*Instruction)(nil),       // 169: farm.v1.Instruction
-	(*Welcome)(nil),           // 170: farm.v1.Welcome
-	(*Assign)(nil),            // 171: farm.v1.Assign
-	(*StepPlace)(nil),         // 172: farm.v1.StepPlace
-	(*Dependency)(nil),        // 173: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 174: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 175: farm.v1.TimerChange
-	(*Misfit)(nil),            // 176: farm.v1.Misfit
-	(*Load)(nil),              // 177: farm.v1.Load
-	(*Shared)(nil),            // 178: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 179: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 180: farm.v1.Stamp
-	(*Access)(nil),            // 181: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 182: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 183: farm.v1.Commit
-	(*ReadVariables)(nil),     // 184: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 185: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 186: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 187: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 188: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 189: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 190: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 191: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 192: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 193: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 194: farm.v1.TrustReply
-	(*Security)(nil),          // 195: farm.v1.Security
-	(*Token)(nil),             // 196: farm.v1.Token
-	(*CreateToken)(nil),       // 197: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 198: farm.v1.ListTokens
-	(*TokenList)(nil),         // 199: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 200: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 201: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 202: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 203: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 204: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 205: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 206: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 207: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 208: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 209: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 210: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 211: farm.v1.BackupData
-	(*OpenStep)(nil),          // 212: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 213: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 214: farm.v1.GetStep
-	(*ListLoops)(nil),         // 215: farm.v1.ListLoops
-	(*Step)(nil),              // 216: farm.v1.Step
-	(*LoopList)(nil),          // 217: farm.v1.LoopList
-	nil,                       // 218: farm.v1.Work.ArgsEntry
-	nil,                       // 219: farm.v1.Work.FilesEntry
-	nil,                       // 220: farm.v1.Submit.ResourcesEntry
-	nil,                       // 221: farm.v1.JobSpec.FilesEntry
-	nil,                       // 222: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 223: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 224: farm.v1.Overview.TasksEntry
-	nil,                       // 225: farm.v1.TaskWork.FilesEntry
-	nil,                       // 226: farm.v1.Resources.CountedEntry
-	nil,                       // 227: farm.v1.Step.ObstaclesEntry
+	(*Unpause)(nil),           // 128: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 129: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 130: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 131: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 132: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 133: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 134: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 135: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 136: farm.v1.TidyReply
+	(*Mark)(nil),              // 137: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 138: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 139: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 140: farm.v1.WatchRequest
+	(*Event)(nil),             // 141: farm.v1.Event
+	(*Output)(nil),            // 142: farm.v1.Output
+	(*Progress)(nil),          // 143: farm.v1.Progress
+	(*FromWorker)(nil),        // 144: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 145: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 146: farm.v1.CheckpointReply
+	(*Use)(nil),               // 147: farm.v1.Use
+	(*SlotShortage)(nil),      // 148: farm.v1.SlotShortage
+	(*Slots)(nil),             // 149: farm.v1.Slots
+	(*Hello)(nil),             // 150: farm.v1.Hello
+	(*Resources)(nil),         // 151: farm.v1.Resources
+	(*Usage)(nil),             // 152: farm.v1.Usage
+	(*LocateRequest)(nil),     // 153: farm.v1.LocateRequest
+	(*Location)(nil),          // 154: farm.v1.Location
+	(*Piece)(nil),             // 155: farm.v1.Piece
+	(*AttemptRef)(nil),        // 156: farm.v1.AttemptRef
+	(*Complete)(nil),          // 157: farm.v1.Complete
+	(*Condition)(nil),         // 158: farm.v1.Condition
+	(*Item)(nil),              // 159: farm.v1.Item
+	(*Manifest)(nil),          // 160: farm.v1.Manifest
+	(*Attachments)(nil),       // 161: farm.v1.Attachments
+	(*Executable)(nil),        // 162: farm.v1.Executable
+	(*OfferParts)(nil),        // 163: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 164: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 165: farm.v1.PutParts
+	(*PartsKept)(nil),         // 166: farm.v1.PartsKept
+	(*GetParts)(nil),          // 167: farm.v1.GetParts
+	(*PartsFound)(nil),        // 168: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 169: farm.v1.ToWorker
+	(*Instruction)(nil),       // 170: farm.v1.Instruction
+	(*Welcome)(nil),           // 171: farm.v1.Welcome
+	(*Assign)(nil),            // 172: farm.v1.Assign
+	(*StepPlace)(nil),         // 173: farm.v1.StepPlace
+	(*Dependency)(nil),        // 174: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 175: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 176: farm.v1.TimerChange
+	(*Misfit)(nil),            // 177: farm.v1.Misfit
+	(*Load)(nil),              // 178: farm.v1.Load
+	(*Shared)(nil),            // 179: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 180: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 181: farm.v1.Stamp
+	(*Access)(nil),            // 182: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 183: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 184: farm.v1.Commit
+	(*ReadVariables)(nil),     // 185: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 186: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 187: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 188: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 189: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 190: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 191: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 192: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 193: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 194: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 195: farm.v1.TrustReply
+	(*Security)(nil),          // 196: farm.v1.Security
+	(*Token)(nil),             // 197: farm.v1.Token
+	(*CreateToken)(nil),       // 198: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 199: farm.v1.ListTokens
+	(*TokenList)(nil),         // 200: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 201: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 202: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 203: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 204: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 205: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 206: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 207: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 208: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 209: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 210: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 211: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 212: farm.v1.BackupData
+	(*OpenStep)(nil),          // 213: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 214: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 215: farm.v1.GetStep
+	(*ListLoops)(nil),         // 216: farm.v1.ListLoops
+	(*Step)(nil),              // 217: farm.v1.Step
+	(*LoopList)(nil),          // 218: farm.v1.LoopList
+	nil,                       // 219: farm.v1.Work.ArgsEntry
+	nil,                       // 220: farm.v1.Work.FilesEntry
+	nil,                       // 221: farm.v1.Submit.ResourcesEntry
+	nil,                       // 222: farm.v1.JobSpec.FilesEntry
+	nil,                       // 223: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 224: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 225: farm.v1.Overview.TasksEntry
+	nil,                       // 226: farm.v1.TaskWork.FilesEntry
+	nil,                       // 227: farm.v1.Resources.CountedEntry
+	nil,                       // 228: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -21637,10 +21693,10 @@ var file_farm_proto_depIdxs = []int32{
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	212, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	213, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	214, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	215, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	213, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	214, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	215, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	216, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -21651,8 +21707,8 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	184, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	183, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	185, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	184, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -21682,298 +21738,299 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	197, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	198, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	200, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	202, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	201, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	203, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	206, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	207, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	208, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	209, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	198, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	199, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	201, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	203, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	202, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	204, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	207, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	208, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	209, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	210, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	127, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	9,   // 74: farm.v1.Reply.error:type_name -> farm.v1.Error
-	76,  // 75: farm.v1.Reply.task:type_name -> farm.v1.Task
-	84,  // 76: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	93,  // 77: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	98,  // 78: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	101, // 79: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	103, // 80: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	88,  // 81: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	90,  // 82: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	113, // 83: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	216, // 84: farm.v1.Reply.step:type_name -> farm.v1.Step
-	217, // 85: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	107, // 86: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	185, // 87: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	108, // 88: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	109, // 89: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	110, // 90: farm.v1.Reply.history:type_name -> farm.v1.History
-	58,  // 91: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	116, // 92: farm.v1.Reply.job:type_name -> farm.v1.Job
-	121, // 93: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	82,  // 94: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	71,  // 95: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	122, // 96: farm.v1.Reply.status:type_name -> farm.v1.Status
-	38,  // 97: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	19,  // 98: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	20,  // 99: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	25,  // 100: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
-	29,  // 101: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	137, // 102: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	17,  // 103: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	195, // 104: farm.v1.Reply.security:type_name -> farm.v1.Security
-	199, // 105: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	204, // 106: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 107: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 108: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	218, // 109: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	48,  // 110: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	219, // 111: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	85,  // 112: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	11,  // 113: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 114: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	10,  // 115: farm.v1.Submit.work:type_name -> farm.v1.Work
-	34,  // 116: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	220, // 117: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	160, // 118: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	18,  // 119: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	9,   // 120: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	13,  // 121: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	19,  // 122: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	19,  // 123: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	13,  // 124: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	25,  // 125: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	26,  // 126: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	25,  // 127: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	25,  // 128: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	30,  // 129: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	37,  // 130: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	37,  // 131: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	39,  // 132: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	37,  // 133: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	37,  // 134: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	40,  // 135: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	159, // 136: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	158, // 137: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	59,  // 138: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	61,  // 139: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	221, // 140: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	160, // 141: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	222, // 142: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	62,  // 143: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	63,  // 144: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	63,  // 145: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	78,  // 146: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	81,  // 147: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	81,  // 148: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	159, // 149: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	159, // 150: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	142, // 151: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	77,  // 152: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 153: farm.v1.Task.options:type_name -> farm.v1.Submit
-	159, // 154: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	223, // 155: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 156: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 157: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	80,  // 158: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	78,  // 159: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	151, // 160: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	78,  // 161: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	81,  // 162: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	81,  // 163: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	159, // 164: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 165: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	80,  // 166: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	78,  // 167: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	83,  // 168: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	78,  // 169: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	76,  // 170: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	85,  // 171: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	46,  // 172: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	76,  // 173: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	76,  // 174: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	76,  // 175: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	76,  // 176: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	91,  // 177: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	224, // 178: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	94,  // 179: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	95,  // 180: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	95,  // 181: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	95,  // 182: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	95,  // 183: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	95,  // 184: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	95,  // 185: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	95,  // 186: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	96,  // 187: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	95,  // 188: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	118, // 189: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	99,  // 190: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	151, // 191: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 192: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	225, // 193: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	160, // 194: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	104, // 195: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	105, // 196: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	159, // 197: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	109, // 198: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	114, // 199: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	115, // 200: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	158, // 201: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	111, // 202: farm.v1.History.versions:type_name -> farm.v1.Version
-	76,  // 203: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	61,  // 204: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	70,  // 205: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	119, // 206: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	118, // 207: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	117, // 208: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	116, // 209: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	128, // 210: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	137, // 211: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 212: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	195, // 213: farm.v1.Status.security:type_name -> farm.v1.Security
-	125, // 214: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	123, // 215: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	124, // 216: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	136, // 217: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	187, // 218: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	126, // 219: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	129, // 220: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	150, // 221: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	150, // 222: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	138, // 223: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	141, // 224: farm.v1.Event.output:type_name -> farm.v1.Output
-	142, // 225: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	76,  // 226: farm.v1.Event.task:type_name -> farm.v1.Task
-	149, // 227: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	156, // 228: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	155, // 229: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	155, // 230: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	141, // 231: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	142, // 232: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	148, // 233: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	144, // 234: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	146, // 235: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	159, // 236: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 237: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	159, // 238: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	147, // 239: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	155, // 240: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	155, // 241: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	150, // 242: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	226, // 243: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 244: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	158, // 245: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 246: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 247: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	175, // 248: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	176, // 249: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	181, // 250: farm.v1.Complete.access:type_name -> farm.v1.Access
-	157, // 251: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	159, // 252: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	151, // 253: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	159, // 254: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	159, // 255: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	161, // 256: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	159, // 257: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	159, // 258: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	159, // 259: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	159, // 260: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	159, // 261: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 262: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 263: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 264: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	169, // 265: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	170, // 266: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	171, // 267: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	155, // 268: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	155, // 269: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	155, // 270: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	155, // 271: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	145, // 272: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	170, // 273: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	61,  // 274: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	177, // 275: farm.v1.Assign.load:type_name -> farm.v1.Load
-	178, // 276: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	159, // 277: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	173, // 278: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	174, // 279: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	150, // 280: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	160, // 281: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	172, // 282: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	159, // 283: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	158, // 284: farm.v1.Load.items:type_name -> farm.v1.Item
-	179, // 285: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	155, // 286: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	180, // 287: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	158, // 288: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	180, // 289: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	182, // 290: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 291: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	158, // 292: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	181, // 293: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 294: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	180, // 295: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	180, // 296: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	186, // 297: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 298: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 299: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	187, // 300: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	187, // 301: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 302: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	196, // 303: farm.v1.Security.token:type_name -> farm.v1.Token
-	196, // 304: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	196, // 305: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	205, // 306: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 307: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 308: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	227, // 309: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 310: farm.v1.Step.failed:type_name -> farm.v1.Task
-	216, // 311: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 312: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 313: farm.v1.Farm.One:input_type -> farm.v1.Call
-	139, // 314: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	210, // 315: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	143, // 316: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	152, // 317: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	154, // 318: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	162, // 319: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	164, // 320: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	166, // 321: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	130, // 322: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	166, // 323: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	132, // 324: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	134, // 325: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	188, // 326: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	189, // 327: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	191, // 328: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	190, // 329: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	193, // 330: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 331: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 332: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	140, // 333: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	211, // 334: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	168, // 335: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	153, // 336: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	154, // 337: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	163, // 338: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	165, // 339: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	167, // 340: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	131, // 341: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	167, // 342: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	133, // 343: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	135, // 344: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	128, // 345: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	192, // 346: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	192, // 347: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	192, // 348: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	194, // 349: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	331, // [331:350] is the sub-list for method output_type
-	312, // [312:331] is the sub-list for method input_type
-	312, // [312:312] is the sub-list for extension type_name
-	312, // [312:312] is the sub-list for extension extendee
-	0,   // [0:312] is the sub-list for field type_name
+	128, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
+	76,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	84,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	93,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	98,  // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	101, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	103, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	217, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	218, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	186, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	109, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	110, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	58,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	116, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	121, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	82,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	71,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	122, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	38,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	19,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	20,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	25,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	138, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	196, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	200, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	205, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	219, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	220, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
+	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	221, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	161, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	19,  // 123: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	19,  // 124: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	13,  // 125: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	25,  // 126: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	26,  // 127: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	25,  // 128: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	25,  // 129: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	30,  // 130: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	37,  // 131: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	37,  // 132: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	39,  // 133: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	160, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	159, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	222, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	161, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	223, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	78,  // 147: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	81,  // 148: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	81,  // 149: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	160, // 150: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	160, // 151: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	143, // 152: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	77,  // 153: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 154: farm.v1.Task.options:type_name -> farm.v1.Submit
+	160, // 155: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	224, // 156: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 157: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 158: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	80,  // 159: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	78,  // 160: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	152, // 161: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	78,  // 162: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	81,  // 163: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	81,  // 164: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	160, // 165: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 166: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	80,  // 167: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	78,  // 168: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	83,  // 169: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	78,  // 170: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	76,  // 171: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	85,  // 172: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	46,  // 173: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	76,  // 174: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	76,  // 175: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	76,  // 176: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	76,  // 177: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	91,  // 178: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	225, // 179: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	94,  // 180: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	95,  // 181: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	95,  // 182: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	95,  // 183: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	95,  // 184: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	95,  // 185: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	95,  // 186: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	95,  // 187: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	96,  // 188: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	95,  // 189: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	118, // 190: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	99,  // 191: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	152, // 192: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 193: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	226, // 194: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	161, // 195: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	104, // 196: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	105, // 197: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	160, // 198: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	109, // 199: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	114, // 200: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	115, // 201: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	159, // 202: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	111, // 203: farm.v1.History.versions:type_name -> farm.v1.Version
+	76,  // 204: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	61,  // 205: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 206: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 207: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 208: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 209: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 210: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	129, // 211: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	138, // 212: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 213: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	196, // 214: farm.v1.Status.security:type_name -> farm.v1.Security
+	125, // 215: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 216: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 217: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	137, // 218: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	188, // 219: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 220: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	130, // 221: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	151, // 222: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	151, // 223: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	139, // 224: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	142, // 225: farm.v1.Event.output:type_name -> farm.v1.Output
+	143, // 226: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 227: farm.v1.Event.task:type_name -> farm.v1.Task
+	150, // 228: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	157, // 229: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	156, // 230: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	156, // 231: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	142, // 232: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	143, // 233: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	149, // 234: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	145, // 235: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	147, // 236: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	160, // 237: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 238: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	160, // 239: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	148, // 240: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	156, // 241: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	156, // 242: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	151, // 243: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	227, // 244: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 245: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	159, // 246: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 247: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 248: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	176, // 249: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	177, // 250: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	182, // 251: farm.v1.Complete.access:type_name -> farm.v1.Access
+	158, // 252: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	160, // 253: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	152, // 254: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	160, // 255: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	160, // 256: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	162, // 257: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	160, // 258: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	160, // 259: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	160, // 260: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	160, // 261: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	160, // 262: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 263: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 264: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 265: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	170, // 266: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	171, // 267: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	172, // 268: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	156, // 269: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	156, // 270: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	156, // 271: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	156, // 272: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	146, // 273: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	171, // 274: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	61,  // 275: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	178, // 276: farm.v1.Assign.load:type_name -> farm.v1.Load
+	179, // 277: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	160, // 278: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	174, // 279: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	175, // 280: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	151, // 281: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	161, // 282: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	173, // 283: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	160, // 284: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	159, // 285: farm.v1.Load.items:type_name -> farm.v1.Item
+	180, // 286: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	156, // 287: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	181, // 288: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	159, // 289: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	181, // 290: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	183, // 291: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 292: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	159, // 293: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	182, // 294: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 295: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	181, // 296: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	181, // 297: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	187, // 298: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 299: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 300: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	188, // 301: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	188, // 302: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 303: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	197, // 304: farm.v1.Security.token:type_name -> farm.v1.Token
+	197, // 305: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	197, // 306: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	206, // 307: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 308: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 309: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	228, // 310: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 311: farm.v1.Step.failed:type_name -> farm.v1.Task
+	217, // 312: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 313: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 314: farm.v1.Farm.One:input_type -> farm.v1.Call
+	140, // 315: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	211, // 316: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	144, // 317: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	153, // 318: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	155, // 319: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	163, // 320: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	165, // 321: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	167, // 322: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	131, // 323: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	167, // 324: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	133, // 325: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	135, // 326: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	189, // 327: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	190, // 328: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	192, // 329: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	191, // 330: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	194, // 331: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 332: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 333: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	141, // 334: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	212, // 335: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	169, // 336: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	154, // 337: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	155, // 338: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	164, // 339: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	166, // 340: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	168, // 341: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	132, // 342: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	168, // 343: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	134, // 344: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	136, // 345: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	129, // 346: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	193, // 347: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	193, // 348: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	193, // 349: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	195, // 350: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	332, // [332:351] is the sub-list for method output_type
+	313, // [313:332] is the sub-list for method input_type
+	313, // [313:313] is the sub-list for extension type_name
+	313, // [313:313] is the sub-list for extension extendee
+	0,   // [0:313] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -22054,6 +22111,7 @@ func file_farm_proto_init() {
 		(*Call_RotateAuthority)(nil),
 		(*Call_Enroll)(nil),
 		(*Call_ConfirmBackup)(nil),
+		(*Call_Unpause)(nil),
 	}
 	file_farm_proto_msgTypes[3].OneofWrappers = []any{
 		(*Reply_Task)(nil),
@@ -22094,13 +22152,13 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[57].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[111].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[135].OneofWrappers = []any{
+	file_farm_proto_msgTypes[136].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[164].OneofWrappers = []any{
+	file_farm_proto_msgTypes[165].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -22113,14 +22171,14 @@ func file_farm_proto_init() {
 		(*Instruction_Pace)(nil),
 		(*Instruction_EndRead)(nil),
 	}
-	file_farm_proto_msgTypes[183].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[184].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   223,
+			NumMessages:   224,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -28,6 +28,10 @@ type RestoreOptions struct {
 	Keys []AgeKey // needed if the backup is encrypted
 	// FailInterrupted makes the tasks fail that were running. Otherwise they are queued again.
 	FailInterrupted bool
+	// Paused lets the new farm start nothing, expire nothing and take no new work until
+	// [tasks.Client.Unpause]. Clients can read, cancel and remove meanwhile. It raises the feature
+	// level to 10. The backup of a paused farm gives a paused farm in any case.
+	Paused bool
 
 	// NodeID is the ID of the first node; empty: a random one.
 	NodeID string
@@ -44,15 +48,18 @@ type Inventory struct {
 	Description
 	Namespaces, Schedules int
 	Tasks                 tasks.TaskCounts
+	Paused                bool // it was taken of a paused farm, see RestoreOptions.Paused
 }
 
 // Restore creates a new farm from a backup. It fills dir, which must be missing or empty, as the data
 // folder of the first node. The other nodes join that one with empty folders.
 func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
 	v = &Inventory{}
-	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens, Inspect: func(s *scheduler.State) {
+	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, Paused: o.Paused, KeepTokens: o.KeepTokens}
+	c.Inspect = func(s *scheduler.State) {
 		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", scheduler.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
-	}}
+		v.Paused = s.Paused()
+	}
 	if o.Secret != "" {
 		secret, err := credential.Parse(o.Secret)
 		if err != nil {

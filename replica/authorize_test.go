@@ -115,7 +115,7 @@ var permitted = map[string]string{
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver Copies/Tidy set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure
-		hand_over_token require_tokens rotate_authority confirm_backup`,
+		hand_over_token require_tokens rotate_authority confirm_backup unpause`,
 	"": "Peers/Join Peers/GetTrust Copies/Store Copies/Fetch Copies/Fence",
 }
 

@@ -17,6 +17,7 @@ type RestoreConfig struct {
 	Data        string // data folder; missing or empty
 	ID          string // node ID; empty: a random one
 	FailRunning bool   // tasks that were running fail, instead of being queued again
+	Paused      bool   // the new farm begins paused
 	// The backup of a secured farm needs either Secret or KeepTokens. With Secret, that is the only
 	// token with which clients can connect.
 	Secret     *credential.Token

@@ -14,6 +14,7 @@ var adminRules = rules[Command]{
 	audit:     nothing[Command], // commands about tokens and trust add their own events
 	review:    nothing[Command],
 	continues: never[Command],
+	paused:    pauseAccepts[Command],
 }
 
 func (c *ChangeMember) row() row  { return adminRules.of(c) }
@@ -36,6 +37,7 @@ var enrollRules = rules[*Enroll]{
 	audit:     nothing[*Enroll], // enroll adds the event
 	review:    nothing[*Enroll],
 	continues: never[*Enroll],
+	paused:    pauseAccepts[*Enroll],
 }
 
 func (c *Enroll) row() row { return enrollRules.of(c) }

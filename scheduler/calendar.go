@@ -39,9 +39,11 @@ func (s *State) setShift(c *SetShift) Result {
 	}
 	s.pending.redating = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
 	s.Shift = c.Shift
-	s.redateMore()
-	s.startDelayed()
-	s.failOverdue()
+	if !s.pause.on {
+		s.redateMore()
+		s.startDelayed()
+		s.failOverdue()
+	}
 	return Result{Code: OK}
 }
 

@@ -110,7 +110,8 @@ const (
 	cmdHear             = 193
 	cmdOpenStep         = 200
 	cmdChangeStep       = 201
-	cmdNewest           = cmdChangeStep
+	cmdEndPause         = 210
+	cmdNewest           = cmdEndPause
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -761,6 +762,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &SetMemory{Bytes: r.Uint(), Node: r.String()}
 	case cmdConfirmBackup:
 		return &ConfirmBackup{Taken: r.Int()}
+	case cmdEndPause:
+		return &EndPause{}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
 	case cmdSaveCheckpoint, cmdSaveWithFiles:

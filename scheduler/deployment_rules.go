@@ -15,6 +15,7 @@ var deployRules = rules[*Deploy]{
 	audit:     nothing[*Deploy], // switchPattern adds an event for each pattern
 	review:    nothing[*Deploy],
 	continues: never[*Deploy],
+	paused:    pauseRefuses[*Deploy],
 }
 
 func (c *Deploy) row() row { return deployRules.of(c) }
@@ -30,6 +31,7 @@ var removeDeploymentRules = rules[*RemoveDeployment]{
 	audit:     (*State).auditRemoveDeployment,
 	review:    nothing[*RemoveDeployment],
 	continues: (*State).deploymentStillCancels,
+	paused:    pauseRemoves[*RemoveDeployment],
 }
 
 func (c *RemoveDeployment) row() row { return removeDeploymentRules.of(c) }

@@ -114,6 +114,10 @@
 // A straggler of a job can have a second attempt on another worker. job_speculation.go starts it, and task_second.go
 // lets only one of the two take effect.
 //
+// # Restores
+//
+// refound.go turns the state of a backup into that of a new farm, which can begin paused (pause.go).
+//
 // # Records
 //
 // Records is the whole state as a map from keys to bytes. Live objects (queues, workers,

@@ -191,7 +191,8 @@ func (s *State) foldMore() {
 		return
 	}
 	for _, j := range s.OpenJobs() {
-		if s.folding[j.ID] {
+		isPutOff := s.pause.on && !s.cancelsInPortions(j)
+		if s.folding[j.ID] && !isPutOff {
 			delete(s.folding, j.ID)
 			if j.dropsResults(s.Level) {
 				s.stopFolding(j)
@@ -205,7 +206,7 @@ func (s *State) foldMore() {
 // loadFolding finds the jobs that foldMore had to continue when the state was written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if j.Stop.sweepFrom != 0 || j.dropsResults(s.Level) {
+		if s.cancelsInPortions(j) {
 			s.folding[j.ID] = true
 		}
 		if !j.foldsInTurn() || j.Resuming || j.foldTasks() >= MaxFoldsAhead {

@@ -13,6 +13,7 @@ var openJobRules = rules[*OpenJob]{
 	audit:     nothing[*OpenJob],
 	review:    nothing[*OpenJob],
 	continues: never[*OpenJob],
+	paused:    pauseRefuses[*OpenJob],
 }
 
 func (c *OpenJob) row() row { return openJobRules.of(c) }
@@ -58,6 +59,7 @@ var jobRules = rules[jobCommand]{
 	audit:     nothing[jobCommand],
 	review:    nothing[jobCommand],
 	continues: never[jobCommand],
+	paused:    pauseAccepts[jobCommand],
 }
 
 func (c *AttendJob) row() row     { return jobRules.of(c) }
@@ -78,6 +80,7 @@ var cancelJobRules = rules[*CancelJob]{
 	audit:     (*State).auditCancelJob,
 	review:    nothing[*CancelJob],
 	continues: (*State).jobStillCancels,
+	paused:    pauseRemoves[*CancelJob],
 }
 
 func (c *CancelJob) row() row { return cancelJobRules.of(c) }
@@ -88,7 +91,7 @@ func (s *State) auditCancelJob(c *CancelJob) {
 
 func (s *State) jobStillCancels(c *CancelJob) bool {
 	j := s.jobs[c.ID]
-	return j != nil && (j.Stop.sweepFrom != 0 || j.dropsResults(s.Level))
+	return j != nil && s.cancelsInPortions(j)
 }
 
 var removeJobRules = rules[*RemoveJob]{
@@ -102,6 +105,7 @@ var removeJobRules = rules[*RemoveJob]{
 	audit:     (*State).auditRemoveJob,
 	review:    nothing[*RemoveJob],
 	continues: never[*RemoveJob], // its client asks BeingRemoved
+	paused:    pauseRemoves[*RemoveJob],
 }
 
 func (c *RemoveJob) row() row { return removeJobRules.of(c) }
@@ -123,6 +127,7 @@ var replaceRules = rules[*Replace]{
 	audit:     nothing[*Replace],
 	review:    nothing[*Replace],
 	continues: never[*Replace],
+	paused:    pauseRefuses[*Replace],
 }
 
 func (c *Replace) row() row { return replaceRules.of(c) }

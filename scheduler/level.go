@@ -367,6 +367,9 @@ const (
 	// recordedDescent is the level from which a job's removal spares the tasks that only have IDs like
 	// its subtasks, and from which no part takes the ID of a loop. See job_descent.go.
 	recordedDescent = 10
+
+	// pausedRestores is the level from which a restored farm can be paused. See pause.go.
+	pausedRestores = 10
 )
 
 // RaiseLevel raises the feature level.

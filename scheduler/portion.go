@@ -59,7 +59,9 @@ func (s *State) portion() uint64 {
 }
 
 // mayDo reports whether the current entry can go on with a chore.
-func (s *State) mayDo(c chore) bool { return s.Level < portions || s.entry.spent[c] < s.portion() }
+func (s *State) mayDo(c chore) bool {
+	return s.Level < portions || (s.entry.spent[c] < s.portion() && !s.pause.putsOff(c))
+}
 
 // spend counts a task for the portion of a chore. A step that resumes a failed task stores its
 // outcome again.
@@ -77,7 +79,8 @@ func (s *State) mustHold(t *TaskRecord) bool {
 		return false
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
-	return isDoomed || s.steps.isEnding(t) || s.pending.wakesIn(t)
+	followsWake := s.pending.wakesIn(t) && !s.pause.on // a removal cannot wait for the end of a pause
+	return isDoomed || s.steps.isEnding(t) || followsWake
 }
 
 // Below the level revokedCancellations, a task that is being cancelled can return to its queue.
@@ -126,7 +129,7 @@ func (s *State) runningWhere(selects func(*TaskRecord) bool) (list []*TaskRecord
 // it. Otherwise the task stays first, and the next entry asks again.
 func (s *State) takesTurn(t *TaskRecord) bool {
 	isNew := t.Order > s.entry.order // the size of the entry limits their number, but not their bytes
-	mayGo := isNew || s.mayDo(turning)
+	mayGo := (isNew || s.mayDo(turning)) && !s.pause.holdsTurn(t, isNew)
 	if !mayGo || !s.mayDo(t.Kind.chore()) || s.mustHold(t) {
 		s.pending.turns = append(s.pending.turns, t)
 		return false

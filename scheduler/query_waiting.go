@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"farm/internal/work/source"
+	"farm/internal/work/waiting"
 	"farm/scheduler/internal/placement"
 )
 
@@ -17,6 +18,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return s.workers.get(t.Worker).describeAwaitedAttempt(t)
 	case t.State != Queued:
 		return ""
+	case s.pause.on:
+		return awaitedUnpause + ": " + waiting.Unpause
 	case t.Blocked():
 		return s.describeBlocked(t)
 	case t.Granted():

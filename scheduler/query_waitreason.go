@@ -30,6 +30,14 @@ func (s *State) WaitReasons() WaitReasons { return WaitReasons{s, s.placement.De
 
 // Of returns the reason of a task. It has a case for each case of WaitsFor.
 func (w WaitReasons) Of(t *TaskRecord) WaitReason {
+	r := w.withoutPause(t)
+	if w.state.pause.on && t.State == Queued { // the other fields say how its queue counts the task
+		r.Code, r.Text, r.Remedy, r.Stuck = waiting.FarmPaused, awaitedUnpause, waiting.Unpause, true
+	}
+	return r
+}
+
+func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 	s := w.state
 	n := cmp.Or(t.behindIn(), s.namespaces.get(t.Home()))
 	switch {

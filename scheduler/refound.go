@@ -25,6 +25,7 @@ type Refounding struct {
 	Cluster     string
 	Taken, Now  int64 // calendar times of the backup and of the restore
 	FailRunning bool  // running tasks fail, instead of being queued again
+	Paused      bool  // the new farm begins paused, see pause.go; that of a paused farm always does
 	// NextTime returns the first time of a schedule after a calendar time.
 	NextTime func(x *Schedule, after int64) (int64, error)
 
@@ -39,6 +40,9 @@ type Refounding struct {
 // other replicas receive the result as a snapshot. After an error the state is unusable.
 func (s *State) Refound(c *Refounding) error {
 	s.raiseLevel(&RaiseLevel{RestoredFarms})
+	if c.Paused || s.pause.on {
+		s.beginPause()
+	}
 	s.setFull(&SetFull{})
 	s.setMemory(&SetMemory{})
 	running := s.live.where(func(t *TaskRecord) bool { return t.State == Running })

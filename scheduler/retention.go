@@ -151,7 +151,7 @@ func (r *retentionStore) listCrowded() bool {
 // did.
 func (r *retentionStore) expireOldest(at moment) bool {
 	f := &r.finished
-	if f.first == f.next {
+	if f.first == f.next || at.paused {
 		return false
 	}
 	aged := f.min().at+Retention <= at.now

@@ -209,7 +209,7 @@ func (r *retentionStore) nextOffShelf(at moment) *shelved {
 func (r *retentionStore) expireShelved(most int, at moment) {
 	for range most {
 		e := r.nextOffShelf(at)
-		if e == nil {
+		if e == nil || at.paused {
 			return
 		}
 		if e.until > at.now {

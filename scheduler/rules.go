@@ -35,6 +35,9 @@ type rules[C Command] struct {
 	review func(*State, C)
 	// continues reports whether later log entries will cancel more tasks because of the command.
 	continues func(*State, C) bool
+
+	// paused returns what a paused farm does with the command.
+	paused func(*State, C) pauseRule
 }
 
 // decision is a bool whose zero value means that nobody has decided.
@@ -64,6 +67,7 @@ type row interface {
 	auditCommand(*State, Command)
 	reviewPlaces(*State, Command)
 	stillCancels(*State, Command) bool
+	duringPause(*State, Command) pauseRule
 }
 
 // rowOf returns the row of a command. The released interface Command cannot get another method. No
@@ -97,6 +101,8 @@ func (r *rules[C]) auditCommand(s *State, c Command) { r.audit(s, c.(C)) }
 func (r *rules[C]) reviewPlaces(s *State, c Command) { r.review(s, c.(C)) }
 
 func (r *rules[C]) stillCancels(s *State, c Command) bool { return r.continues(s, c.(C)) }
+
+func (r *rules[C]) duringPause(s *State, c Command) pauseRule { return r.paused(s, c.(C)) }
 
 // ---- cells that many rows have ----
 
@@ -136,6 +142,7 @@ var nodeRules = rules[Command]{
 	audit:     nothing[Command],
 	review:    nothing[Command],
 	continues: never[Command],
+	paused:    pauseAccepts[Command],
 }
 
 func (c *As) row() row           { return nodeRules.of(c) }
@@ -162,6 +169,7 @@ var raiseLevelRules = rules[*RaiseLevel]{
 	audit:     nothing[*RaiseLevel],
 	review:    (*State).reviewAtNewLevel,
 	continues: never[*RaiseLevel],
+	paused:    pauseAccepts[*RaiseLevel],
 }
 
 func (c *RaiseLevel) row() row { return raiseLevelRules.of(c) }
@@ -182,6 +190,7 @@ var uploadRules = rules[*Upload]{
 	audit:     nothing[*Upload],
 	review:    nothing[*Upload],
 	continues: never[*Upload],
+	paused:    pauseRefuses[*Upload],
 }
 
 func (c *Upload) row() row { return uploadRules.of(c) }

@@ -426,6 +426,8 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 		x.Next = c.Next
 		s.schedules.put(x)
 		return Result{Code: OK}
+	case s.pause.on:
+		return pausedFarm()
 	case len(c.Times) > MaxTicks || c.Next <= c.From || !slices.IsSorted(c.Times):
 		return refuse(Invalid, "the times of schedule %s are out of order", c.Name)
 	}
@@ -502,7 +504,7 @@ func civil(days int64) (year, month, day int64) {
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
-	if len(s.schedules.due) == 0 {
+	if len(s.schedules.due) == 0 || s.pause.on {
 		return 0
 	}
 	return s.schedules.due[0].Next

@@ -15,6 +15,7 @@ var putScheduleRules = rules[*PutSchedule]{
 	audit:     (*State).auditPutSchedule,
 	review:    nothing[*PutSchedule],
 	continues: never[*PutSchedule],
+	paused:    pauseRefuses[*PutSchedule],
 }
 
 func (c *PutSchedule) row() row { return putScheduleRules.of(c) }
@@ -52,6 +53,7 @@ var changeScheduleRules = rules[*ChangeSchedule]{
 	audit:     (*State).auditChangeSchedule,
 	review:    nothing[*ChangeSchedule],
 	continues: never[*ChangeSchedule],
+	paused:    (*State).changeScheduleInPause,
 }
 
 func (c *ChangeSchedule) row() row { return changeScheduleRules.of(c) }
@@ -82,6 +84,13 @@ func (s *State) workOfChangeSchedule(c *ChangeSchedule) startedWork {
 		return startedWork{options: x.Task.Options, owner: x.By, exempt: s.startsNoOwnCode(x.Task)}
 	}
 	return startedWork{}
+}
+
+func (*State) changeScheduleInPause(c *ChangeSchedule) pauseRule {
+	if c.Change == RunNow {
+		return refusedInPause
+	}
+	return acceptedInPause
 }
 
 func (s *State) auditChangeSchedule(c *ChangeSchedule) {

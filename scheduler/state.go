@@ -76,6 +76,7 @@ type State struct {
 	counters
 	cluster string
 	full    string // see Full
+	pause   farmPause
 	memory  memoryAccount
 
 	blobs      blobStore
@@ -142,10 +143,11 @@ type moment struct {
 	now     int64 // log time
 	today   int64 // calendar time
 	cluster string
+	paused  bool // nothing expires, see pause.go
 }
 
 func (s *State) moment() moment {
-	return moment{level: s.Level, now: s.Clock, today: s.Today(), cluster: s.cluster}
+	return moment{level: s.Level, now: s.Clock, today: s.Today(), cluster: s.cluster, paused: s.pause.on}
 }
 
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
@@ -188,6 +190,7 @@ func Load(rec Records) (*State, error) {
 	if err = s.retention.finished.load(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", outcomesKey, err)
 	}
+	each(pauseKey, s.pause.load)
 	each(memoryKey, s.memory.load)
 	each(heirPrefix, s.access.tokens.handOvers.load)
 	each("T/", s.access.tokens.load)

@@ -86,17 +86,29 @@ func (s *State) Advance(now int64) {
 	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
+	if s.pause.on {
+		s.expireRatesAndLifetimes() // a replica that loads its state would find them expired too
+		s.expireTokens()
+		s.continueRemovals()
+	} else {
+		s.applyDue(previous)
+	}
+	s.assignReady()
+	s.blobs.chunks.removeOrphans()
+	s.recountChanged()
+	if s.pause.removing {
+		s.reviewRemovals()
+	}
+}
+
+// applyDue applies a portion of everything that is due. previous is the time of the entry before.
+func (s *State) applyDue(previous int64) {
 	s.redateMore()
 	s.startDelayed()
 	s.endMemoryWaits(previous)
-	if s.placement.Expire() {
-		s.reviewPlaces()
-	}
+	s.expireRatesAndLifetimes()
 	s.uniqueKeys.expire(s.Clock)
-	if at := s.access.tokens.nextExpiry; at != 0 && at <= s.Clock {
-		s.access.tokens.findNextExpiry(s.Clock)
-		s.dismissWorkers()
-	}
+	s.expireTokens()
 	s.health.review(s.workers.list, s.Clock)
 	s.health.reviewCooldowns(s.Clock)
 	s.workers.expireUnseen(s.Clock)
@@ -108,14 +120,27 @@ func (s *State) Advance(now int64) {
 	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
 	s.wakeSteps()
-	s.assignReady()
-	s.blobs.chunks.removeOrphans()
-	s.recountChanged()
+}
+
+func (s *State) expireRatesAndLifetimes() {
+	if s.placement.Expire() {
+		s.reviewPlaces()
+	}
+}
+
+func (s *State) expireTokens() {
+	if at := s.access.tokens.nextExpiry; at != 0 && at <= s.Clock {
+		s.access.tokens.findNextExpiry(s.Clock)
+		s.dismissWorkers()
+	}
 }
 
 // NextDeadline returns the next time (unix nanoseconds) at which the state changes without a
 // command. The leader must propose a Tick then. 0 means that there is none.
 func (s *State) NextDeadline() (at int64) {
+	if s.pause.on {
+		return s.nextDeadlineInPause()
+	}
 	next := func(t int64) {
 		if at == 0 || t < at {
 			at = t
@@ -170,6 +195,9 @@ func (s *State) Step(c Command) Result {
 		return s.stepAs(as)
 	}
 	row := rowOf(c)
+	if r := s.pauseForCommand(row, c); r.Code != OK {
+		return r
+	}
 	if r := firstRefusal(s.roomForCommand(row, c), s.memoryForCommand(row, c)); r.Code != OK {
 		return r
 	}
@@ -275,6 +303,8 @@ func (s *State) Step(c Command) Result {
 		r = s.setMemory(c)
 	case *ConfirmBackup:
 		r = s.confirmBackup(c)
+	case *EndPause:
+		r = s.endPause(c)
 	case *NodeStarted:
 		r = s.nodeStarted(c)
 	case *SaveCheckpoint:
@@ -291,6 +321,10 @@ func (s *State) Step(c Command) Result {
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
+	isAccepted := r.Code == OK || r.Code == Duplicate
+	if s.pause.on && isAccepted && row.duringPause(s, c) == removesInPause {
+		s.reviewRemovals()
+	}
 	return r
 }
 

@@ -176,6 +176,10 @@ func (s *State) advanceStep(x *stepRecord) {
 	if s.steps.open[x.id] != x {
 		return
 	}
+	if s.pause.on && !x.ending {
+		s.putOffStep(x)
+		return
+	}
 	if isDue := x.wake != 0 && x.wake <= s.Clock; isDue && s.mayDo(stepping) {
 		x.checkAllGates() // an event has come before wakeSteps, and takes its place
 	}

@@ -16,11 +16,16 @@ func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.roun
 func (x *stepRecord) needsRepair() bool  { return x.failed > 0 || x.refused }
 func (x *stepRecord) lacksCells() bool   { return x.created < uint64(len(x.group)) }
 
-// advanceLoop is the part of advanceStep for a loop.
-func (s *State) advanceLoop(x *stepRecord) {
+// withholdStalled withholds the messages behind those that have just failed.
+func (s *State) withholdStalled(x *stepRecord) {
 	for len(x.stalled) > 0 {
 		s.withholdAgain(x, takeFirst(&x.stalled))
 	}
+}
+
+// advanceLoop is the part of advanceStep for a loop.
+func (s *State) advanceLoop(x *stepRecord) {
+	s.withholdStalled(x)
 	isComplete := x.live == 0 && !x.lacksCells() && !x.needsRepair()
 	if x.round > x.done && isComplete {
 		x.done = x.round

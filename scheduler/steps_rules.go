@@ -13,6 +13,7 @@ var openStepRules = rules[*OpenStep]{
 	audit:     nothing[*OpenStep],
 	review:    nothing[*OpenStep],
 	continues: (*State).stepStillResumes,
+	paused:    pauseRefuses[*OpenStep],
 }
 
 func (c *OpenStep) row() row { return openStepRules.of(c) }
@@ -47,9 +48,20 @@ var changeStepRules = rules[*ChangeStep]{
 	audit:     nothing[*ChangeStep],
 	review:    nothing[*ChangeStep],
 	continues: (*State).stepStillEnds,
+	paused:    (*State).changeStepInPause,
 }
 
 func (c *ChangeStep) row() row { return changeStepRules.of(c) }
+
+func (*State) changeStepInPause(c *ChangeStep) pauseRule {
+	if c.Change == UndoStep { // its client could not restore the namespaces
+		return refusedInPause
+	}
+	if c.Change == RemoveStep {
+		return removesInPause
+	}
+	return acceptedInPause
+}
 
 func (s *State) stepStillEnds(c *ChangeStep) bool {
 	x := s.steps.open[c.ID]

@@ -76,7 +76,7 @@ func (s *State) assignReady() {
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity for
 // the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
 func (s *State) assignCandidates() (barred bool) {
-	for s.full == "" {
+	for s.assignsTasks() {
 		next := s.placement.Next(s.Level >= FairKeys)
 		if next == nil {
 			break
@@ -138,7 +138,7 @@ func (s *State) followUp() bool {
 	case len(s.dependencies.ended) > 0:
 		t := takeFirst(&s.dependencies.ended)
 		s.updateDependents(pendingEvent{name: t.ID, upTo: s.Order, state: endState(t)})
-	case len(s.pending.followed.list) > 0 && s.mayDo(stepping):
+	case len(s.pending.followed.list) > 0 && s.mayReleaseLatecomer():
 		s.releaseLatecomer(s.pending.followed.pop().name)
 	case len(s.latecomers.changed) > 0:
 		s.releaseLatecomer(takeFirst(&s.latecomers.changed))
@@ -187,7 +187,7 @@ func (s *State) assignMore(n *NamespaceRecord) {
 	w := s.workers.get(n.Worker)
 	for n.running < len(n.tasks) && n.running <= w.aheadFor(n.tasks[0]) && n.tasks[n.running].Kind == Run {
 		t := n.tasks[n.running]
-		if n.running > 0 && (s.full != "" || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
+		if n.running > 0 && (!s.assignsTasks() || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
 			return
 		}
 		if n.running > 0 && !s.mayGetInAdvance(w, t) {

@@ -28,8 +28,11 @@ func (d deadlineItem) Position() *heap.Position { return &d.task.deadlineIndex }
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
 func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
 
-// isOverdue reports whether the deadline of a live task has passed.
+// isOverdue reports whether the deadline of a live task has passed. That never counts in a pause.
 func (s *State) isOverdue(t *TaskRecord) bool {
+	if s.pause.on {
+		return false
+	}
 	if t.hasDateDeadline() && s.pending.redating.contains(t) {
 		return t.Deadline()+s.pending.redating.by <= s.Clock
 	}

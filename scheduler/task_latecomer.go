@@ -221,7 +221,7 @@ func (s *State) releaseLatecomer(name string) {
 	if len(list) == 0 || s.mustFollow(list[0], list[0].sending().place) {
 		return
 	}
-	if !s.mayDo(stepping) {
+	if !s.mayReleaseLatecomer() {
 		if !s.pending.followed.has(name) {
 			s.pending.followed.push(pendingEvent{name: name})
 		}
@@ -232,6 +232,8 @@ func (s *State) releaseLatecomer(name string) {
 	s.endWithholding(t)
 	s.stepEvent(t)
 }
+
+func (s *State) mayReleaseLatecomer() bool { return s.mayDo(stepping) && !s.pause.on }
 
 // describeLatecomer returns the text of WaitsFor for a latecomer.
 func (s *State) describeLatecomer(t *TaskRecord) string {

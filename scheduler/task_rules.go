@@ -13,6 +13,7 @@ var submitRules = rules[*Submit]{
 	audit:     (*State).auditSubmit,
 	review:    nothing[*Submit],
 	continues: never[*Submit],
+	paused:    (*State).submitInPause,
 }
 
 func (c *Submit) row() row { return submitRules.of(c) }
@@ -30,6 +31,17 @@ func (s *State) submitAdds(c *Submit) bool {
 }
 
 func (s *State) submitWaits(c *Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
+
+// submitInPause accepts a repeated client call, because the answer adds nothing.
+func (s *State) submitInPause(c *Submit) pauseRule {
+	switch {
+	case c.Kind == Drop:
+		return removesInPause
+	case s.Task(c.ID) != nil:
+		return acceptedInPause
+	}
+	return refusedInPause
+}
 
 var auditedKinds = map[Kind]string{Drop: "remove", Restore: "restore", Fork: "fork"}
 
@@ -50,6 +62,7 @@ var retryRules = rules[*Retry]{
 	audit:     nothing[*Retry],
 	review:    nothing[*Retry],
 	continues: never[*Retry],
+	paused:    pauseRefuses[*Retry],
 }
 
 func (c *Retry) row() row { return retryRules.of(c) }
@@ -96,6 +109,7 @@ var taskRules = rules[taskCommand]{
 	audit:     nothing[taskCommand],
 	review:    nothing[taskCommand],
 	continues: never[taskCommand],
+	paused:    pauseAccepts[taskCommand],
 }
 
 func (c *Cancel) row() row     { return taskRules.of(c) }
@@ -114,6 +128,7 @@ var detachRules = rules[*Detach]{
 	audit:     nothing[*Detach],
 	review:    nothing[*Detach],
 	continues: never[*Detach],
+	paused:    pauseAccepts[*Detach],
 }
 
 func (c *Detach) row() row { return detachRules.of(c) }
@@ -129,6 +144,7 @@ var keepReceiptRules = rules[*KeepReceipt]{
 	audit:     nothing[*KeepReceipt],
 	review:    nothing[*KeepReceipt],
 	continues: never[*KeepReceipt],
+	paused:    pauseAccepts[*KeepReceipt],
 }
 
 func (c *KeepReceipt) row() row { return keepReceiptRules.of(c) }
@@ -144,6 +160,7 @@ var setQueueRules = rules[*SetQueue]{
 	audit:     (*State).auditSetQueue,
 	review:    (*State).reviewQueue,
 	continues: never[*SetQueue],
+	paused:    pauseAccepts[*SetQueue],
 }
 
 func (c *SetQueue) row() row { return setQueueRules.of(c) }

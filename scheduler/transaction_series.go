@@ -54,7 +54,7 @@ func (s *State) scheduleSeries(n *NamespaceRecord) {
 
 // extendSeries is assignMore for a line whose first task is a running transaction.
 func (s *State) extendSeries(n *NamespaceRecord) {
-	if len(n.tasks) == 0 || s.full != "" {
+	if len(n.tasks) == 0 || !s.assignsTasks() {
 		return
 	}
 	first := n.tasks[0]

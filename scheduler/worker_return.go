@@ -101,7 +101,7 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 			tasks = append(tasks, t)
 		}
 	}
-	if len(tasks) == 0 {
+	if len(tasks) == 0 || s.pause.on {
 		return false
 	}
 	slices.SortFunc(tasks, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })

@@ -22,6 +22,7 @@ var reportRules = rules[Command]{
 	audit:     nothing[Command],
 	review:    nothing[Command],
 	continues: never[Command],
+	paused:    pauseAccepts[Command],
 }
 
 func (c *Complete) row() row       { return reportRules.of(c) }
@@ -38,6 +39,7 @@ var workerUpRules = rules[*WorkerUp]{
 	audit:     nothing[*WorkerUp],
 	review:    reviewWorkers[*WorkerUp],
 	continues: never[*WorkerUp],
+	paused:    pauseAccepts[*WorkerUp],
 }
 
 func (c *WorkerUp) row() row { return workerUpRules.of(c) }
@@ -58,6 +60,7 @@ var workerRules = rules[Command]{
 	audit:     nothing[Command],
 	review:    reviewWorkers[Command],
 	continues: never[Command],
+	paused:    pauseAccepts[Command],
 }
 
 func (c *Return) row() row       { return workerRules.of(c) }
@@ -78,6 +81,7 @@ var drainWorkerRules = rules[*DrainWorker]{
 	audit:     (*State).auditDrainWorker,
 	review:    reviewWorkers[*DrainWorker],
 	continues: never[*DrainWorker],
+	paused:    pauseAccepts[*DrainWorker],
 }
 
 func (c *DrainWorker) row() row { return drainWorkerRules.of(c) }
@@ -103,6 +107,7 @@ var orderWorkerRules = rules[*OrderWorker]{
 	audit:     (*State).auditOrderWorker,
 	review:    reviewWorkers[*OrderWorker],
 	continues: never[*OrderWorker],
+	paused:    pauseAccepts[*OrderWorker],
 }
 
 func (c *OrderWorker) row() row { return orderWorkerRules.of(c) }

@@ -58,6 +58,17 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 	return nil
 }
 
+// Unpause ends the pause of a farm that was restored with the option Paused of package backup.
+// Everything that has become due then happens, as after an outage. Paused queues and schedules stay
+// paused. Unpause needs the role admin, and does nothing if the farm is not paused. The error is
+// ErrInvalid below feature level 10.
+func (c *Client) Unpause(ctx context.Context) error {
+	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Unpause{Unpause: &api.Unpause{}}}, false); err != nil {
+		return fmt.Errorf("end the pause: %w", err)
+	}
+	return nil
+}
+
 // backupSources returns the addresses at which to ask for a backup. Followers come first, because
 // they have less work than the leader.
 func (c *Client) backupSources(ctx context.Context) (addrs []string, err error) {

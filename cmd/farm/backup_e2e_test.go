@@ -52,6 +52,9 @@ func TestBackupUsage(t *testing.T) {
 		"restore --data= -":               "is empty",
 		"restore --ns a --data d -":       "either",
 		"restore --keep-tokens -":         "needs --data",
+		"restore --ns a --paused -":       "either",
+		"restore --unpause -":             "takes no file",
+		"restore --unpause --dir d":       "--dir",
 		"restore --interrupted=retry -":   "queue or fail",
 		"restore --data d --secret= -":    "--secret",
 	} {

@@ -242,7 +242,7 @@ var schemas = []schema{
 	{[]string{"audit"}, "One line for each event.", access.AuditJSON{}},
 	{[]string{"bench"}, "One object; `go doc farm/bench Report` describes the fields.", bench.Measurement{}},
 	{[]string{"chaos"}, "One line for each scenario; `go doc farm/chaos Report` describes the fields. Times are nanoseconds.", chaos.Report{}},
-	{[]string{"backup", "backup verify", "restore"}, "One object. `restore --ns` prints nothing.", backup.BackupJSON{}},
+	{[]string{"backup", "backup verify", "restore"}, "One object. `restore --ns` and `restore --unpause` print nothing.", backup.BackupJSON{}},
 	{[]string{"verify"}, "One object if the folder is sound.", view.VerifyJSON{}},
 	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "deployment remove", "token remove", "token hand-over"}, "Nothing. The exit code 0 reports success.", nil},
 }

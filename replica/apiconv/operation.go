@@ -98,6 +98,8 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_StopWorker:
 		return stopWorker(op.StopWorker)
 
+	case *api.Call_Unpause:
+		return unpause()
 	case *api.Call_SetQueue:
 		return Change(setQueue(op.SetQueue), listQueues(op.SetQueue.Name))
 	case *api.Call_ListQueues:
@@ -304,6 +306,16 @@ func listFailures(q *api.ListFailures) View {
 }
 
 // ---- queues and schedules ----
+
+func unpause() *Operation {
+	nothing := func(*scheduler.State) *api.Reply { return &api.Reply{} }
+	return &Operation{Reply: nothing, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if !feature.PausedRestores.In(s.Level) { // the command would stop the nodes of earlier releases
+			return nil, feature.PausedRestores.Refusal()
+		}
+		return &scheduler.EndPause{}, nil
+	}}
+}
 
 func listQueues(name string) View {
 	return func(s *scheduler.State) *api.Reply {

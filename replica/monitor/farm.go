@@ -18,7 +18,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		limits          []scheduler.LimitUsage
 		cells, handlers capacity
 		retention       *scheduler.RealRetention
-		full            bool
+		full, paused    bool
 		newest          uint64
 		aside           = map[asideWorker]int{}
 		backupAge       = math.Inf(1)
@@ -26,6 +26,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 	)
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
+		paused = state.Paused()
 		memory := state.Memory()
 		memoryIsFull := memory.Max > 0 && memory.Used >= memory.Max
 		full = full || memoryIsFull
@@ -78,7 +79,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		for state, n := range map[string]int{"waiting": q.Waiting, "delayed": q.Delayed, "running": q.Running, "parked": q.Parked} {
 			s.Gauge("farm_tasks", "Tasks that are waiting, delayed, running or parked.", float64(n), "queue", q.Name, "state", state)
 		}
-		s.Flag("farm_queue_paused", "1 if the queue is paused.", q.Paused, "queue", q.Name)
+		s.Flag("farm_queue_paused", "1 if the queue or the whole farm is paused.", q.Paused || paused, "queue", q.Name)
 		s.Gauge("farm_queue_oldest_waiting_seconds", "Time for which the oldest waiting task has been waiting, or 0.", seconds(ages[q.Name]), "queue", q.Name)
 	}
 }

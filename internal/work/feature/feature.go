@@ -79,6 +79,8 @@ const (
 	RecordedSteps // steps have records, and the farm can repeat them
 	RoundsInCode  // running code can ask for its round and its group
 
+	PausedRestores // a restored farm can begin paused
+
 	count
 )
 
@@ -158,6 +160,8 @@ var table = [count]struct {
 	Yields:        {9, "batches that yield need", ""},
 	RecordedSteps: {9, "--rounds (Rounds) needs", "repeat the step in a loop of your own"},
 	RoundsInCode:  {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
+
+	PausedRestores: {10, "only a paused restore can be unpaused, and that needs", ""},
 }
 
 // Level returns the first feature level that has the feature.

@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/waiting"
 )
 
 // Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
@@ -55,6 +56,7 @@ const (
 type Facts struct {
 	Now       int64 // calendar time, like all other times here
 	Status    *api.Status
+	Paused    bool // the farm was restored with a pause, which has not ended
 	Overview  *api.Overview
 	Limits    []*api.LimitUsage // of the state
 	Backlog   string            // describes the largest part of the account of memory
@@ -90,6 +92,10 @@ func Find(facts Facts) []*api.Problem {
 	f.nodes()
 	f.chunks()
 	f.limits("", f.Limits)
+	if f.Paused {
+		f.pause()
+		return f.found
+	}
 	f.waitingTasks()
 	f.schedules()
 	f.workers()
@@ -104,6 +110,13 @@ func Find(facts Facts) []*api.Problem {
 	f.lostFailures()
 	f.expiredFailures()
 	return f.found
+}
+
+// pause takes the place of all problems of work, whose remedies need a farm that runs.
+func (f *finder) pause() {
+	f.add(Stuck, "farm", waiting.Unpause, "the farm is paused after a restore: it starts no tasks, and takes no new work")
+	f.workers()
+	f.callers()
 }
 
 type finder struct {

@@ -28,6 +28,20 @@ func healthy() Facts {
 			{Name: "resting", By: "gone", Paused: true}}}
 }
 
+func TestPauseHidesAdviceThatNeedsARunningFarm(t *testing.T) {
+	found := Find(Facts{
+		Paused:    true,
+		Now:       int64(time.Hour),
+		Status:    &api.Status{Nodes: []*api.NodeInfo{{Id: "n2"}}},
+		Overview:  &api.Overview{Waiting: []*api.WaitingGroup{{Stuck: true, Count: 1}}, Tasks: map[string]uint64{"failed": 1}},
+		Schedules: []*api.Schedule{{Name: "overdue", Next: 1}},
+		IdleJobs:  []IdleJob{{ID: "idle", For: time.Hour}},
+	})
+	if len(found) != 2 || found[0].Subject != "n2" || found[1].Kind != string(Stuck) || found[1].Subject != "farm" {
+		t.Errorf("got %v, want the problems of the node and of the pause", found)
+	}
+}
+
 func TestFind(t *testing.T) {
 	if found := Find(healthy()); len(found) > 0 {
 		t.Fatalf("a healthy farm has %v", found)

@@ -31,6 +31,7 @@ const (
 const (
 	Busy       Cause = "busy" // the workers run other work
 	Paused     Cause = "paused"
+	FarmPaused Cause = "farm-paused" // the whole farm was restored with a pause
 	QueueLimit Cause = "queue-limit"
 	KeyLimit   Cause = "key-limit"
 	JobLimit   Cause = "job-limit"
@@ -49,6 +50,9 @@ const (
 
 // FreeMemory is the remedy for NodeMemory.
 const FreeMemory = "shrink the largest backlog, or give the nodes more memory: the tasks then continue by themselves"
+
+// Unpause is the remedy for FarmPaused.
+const Unpause = `an administrator ends the pause with "farm restore --unpause"`
 
 // lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability, and "%a" for the
 // flag that allows the kind of work.

@@ -23,6 +23,7 @@ import (
 type Restoration struct {
 	Data, ID    string
 	FailRunning bool
+	Paused      bool
 	Secret      *credential.Token
 	KeepTokens  bool
 	Inspect     func(*scheduler.State)
@@ -50,7 +51,7 @@ func (c *Restoration) refound(m *fsm.Machine, h *fsm.BackupHeader) error {
 		return err
 	}
 	farm := &scheduler.Refounding{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
+		Paused: c.Paused, NextTime: apiconv.NextTime, Member: scheduler.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
 	if c.Secret != nil {
 		if knowsSecret(m, c.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)

@@ -126,7 +126,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: scheduler.MayConfigure, queue: op.SetQueue.GetName()}
 	case *api.Call_Enroll:
 		return rule{right: scheduler.MayJoin, needsKey: true}
-	case *api.Call_DrainWorker, *api.Call_StopWorker, *api.Call_Secure, *api.Call_ConfirmBackup:
+	case *api.Call_DrainWorker, *api.Call_StopWorker, *api.Call_Secure, *api.Call_ConfirmBackup, *api.Call_Unpause:
 		return rule{right: scheduler.MayManage}
 	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_HandOverToken, *api.Call_RenewToken,
 		*api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:

@@ -31,6 +31,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	}
 	attached := n.dispatch.Attached()
 	n.store.FSM.View(func(s *scheduler.State) {
+		f.Paused = s.Paused()
 		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
 		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)

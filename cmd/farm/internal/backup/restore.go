@@ -19,11 +19,14 @@ import (
 func (a *actions) restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "create a new farm from a backup, or bring back one namespace",
-		UsageText: "farm restore --data DIR [--secret FILE | --keep-tokens] [flags] FILE\nfarm restore [--dir .farm] [flags] FILE\nfarm restore --ns NS [--as NS] [flags] FILE",
+		UsageText: "farm restore --data DIR [--secret FILE | --keep-tokens] [flags] FILE\nfarm restore [--dir .farm] [flags] FILE\nfarm restore --ns NS [--as NS] [flags] FILE\n" +
+			"farm restore --unpause [flags]",
 		Description: "With --data, fill the empty data folder of one node. Then start all nodes as usual, the others with empty folders. " +
 			"Without --data, create the folder of a local farm. FILE may be - for standard input.\n\n" +
 			"The new farm refuses the nodes and the running clients and workers of the original. Schedules skip the time since " +
 			"the backup. With a new secret, nobody can connect with an earlier token, but its tasks and schedules keep their rights.\n\n" +
+			"A farm with --paused starts no task or schedule, lets no work expire, and takes no new work or data. You can read, " +
+			"cancel and remove, and then end the pause with --unpause, which needs the role admin.\n\n" +
 			"With --ns, copy one namespace into a running farm, where it must not exist. Its timers are not restored, but the command names them.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "data", Usage: "make `FOLDER` the data folder of the first node"},
@@ -32,10 +35,15 @@ func (a *actions) restoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "keep-tokens", Usage: "accept the tokens in the backup, even those that were revoked since"},
 			&cli.StringFlag{Name: "dir", Usage: "create a local farm in `FOLDER`", Value: connect.LocalDir},
 			&cli.StringFlag{Name: "interrupted", Usage: "treat tasks that were running in this `WAY`: queue them again, or fail them", Value: "queue"},
+			&cli.BoolFlag{Name: "paused", Usage: "begin with the whole farm paused; raises its feature level to 10"},
+			&cli.BoolFlag{Name: "unpause", Usage: "end that pause in the running farm, and read no backup"},
 			&cli.StringFlag{Name: "ns", Usage: "restore only the namespace `NS`, into a running farm"},
 			&cli.StringFlag{Name: "as", Usage: "give the restored namespace the name `NS`"},
 			decryptFlag()),
 		Action: func(c *cli.Context) error {
+			if c.Bool("unpause") {
+				return a.unpause(c)
+			}
 			if err := checkRestoreFlags(c); err != nil {
 				return err
 			}
@@ -55,7 +63,7 @@ func checkRestoreFlags(c *cli.Context) error {
 			return cmdline.UsageErrorf("restore: --%s is empty", flag)
 		}
 	}
-	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}} {
+	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}} {
 		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
 			return cmdline.UsageErrorf("restore: use either --%s or --%s", pair[0], pair[1])
 		}
@@ -81,6 +89,7 @@ func checkRestoreFlags(c *cli.Context) error {
 
 func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
 	o := backup.RestoreOptions{Keys: keys, FailInterrupted: c.String("interrupted") == "fail", NodeID: c.String("id"), KeepTokens: c.Bool("keep-tokens")}
+	o.Paused = c.Bool("paused")
 	secret, err := cmdline.TokenFromFlags(c, "secret")
 	if err != nil {
 		return err
@@ -105,7 +114,29 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 		if c.IsSet("data") && !v.Secured && secret == nil {
 			a.io.Message("the new farm is open, like the original")
 		}
+		if o.Paused || v.Paused {
+			a.io.Message(`the new farm is paused until "farm restore --unpause"`)
+		}
 		a.io.Message("%s", next)
+	})
+}
+
+func (a *actions) unpause(c *cli.Context) error {
+	for _, flag := range []string{"data", "id", "secret", "keep-tokens", "dir", "interrupted", "paused", "ns", "as", "key"} {
+		if c.IsSet(flag) {
+			return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and does not work with --%s", flag)
+		}
+	}
+	if c.NArg() > 0 {
+		return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and takes no file")
+	}
+	a.farm.OnlyReads = true // it must not create a farm
+	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+		if err := conn.Unpause(ctx); err != nil {
+			return err
+		}
+		a.io.Message("the farm is not paused any more")
+		return nil
 	})
 }
 

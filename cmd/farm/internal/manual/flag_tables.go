@@ -67,7 +67,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{daemons, "Monitoring", "log-level log-format otlp-endpoint trace-sample"},
 	{daemons, "Settings", "config check"},
 
-	{"restore", "A whole farm", "dir data id secret keep-tokens interrupted"},
+	{"restore", "A whole farm", "dir data id secret keep-tokens interrupted paused unpause"},
 	{"restore", "One namespace", "ns as"},
 	{"restore", "Encryption", "key"},
 	{"token create", "Rights", "role allow worker node"},

@@ -1,0 +1,94 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/internal/credential"
+	"farm/replica"
+	"farm/tasks"
+)
+
+func TestPausedRestore(t *testing.T) {
+	ctx := t.Context()
+	old := connect(t, "", startNode(t, replica.Config{Data: t.TempDir()}).API())
+	must(t, old.Namespace("kept").Set(ctx, "x", 42))
+	must(t, old.Namespace("bad").Set(ctx, "x", 1))
+	wanted, err := tasks.Submit(ctx, old, "answer", 0, tasks.Task{})
+	must(t, err)
+	unwanted, err := tasks.Submit(ctx, old, "answer", 0, tasks.Task{})
+	must(t, err)
+	_, err = old.Schedule(ctx, tasks.Schedule{Name: "often", Spec: "@every 1s", Task: tasks.Task{Handler: "answer"}})
+	must(t, err)
+
+	dir, secret := t.TempDir(), credential.NewFounder()
+	_, err = Restore(ctx, bytes.NewReader(save(t, old)), dir, RestoreOptions{Paused: true, Secret: secret.Text()})
+	must(t, err)
+	first, err := replica.Start(ctx, replica.Config{Data: dir, Heartbeat: 20 * time.Millisecond})
+	must(t, err)
+	must(t, first.Stop(ctx)) // the pause must survive a restart
+	addr := startNode(t, replica.Config{Data: dir}).API()
+	admin := connect(t, secret.Text(), addr)
+	serve(t, admin, func() string { return "new" })
+
+	wantPause(ctx, t, admin, wanted.ID)
+	var x int
+	if err := admin.Namespace("kept").Get(ctx, "x", &x); err != nil || x != 42 {
+		t.Errorf("the variable is %d: %v", x, err)
+	}
+	wantError(t, "a change of a variable", admin.Namespace("kept").Set(ctx, "x", 0), tasks.ErrNoRoom)
+	_, err = tasks.Submit(ctx, admin, "answer", 0, tasks.Task{})
+	wantError(t, "a submission", err, tasks.ErrNoRoom)
+	must(t, admin.Namespace("bad").Drop(ctx))
+	_, err = admin.Cancel(ctx, unwanted.ID)
+	must(t, err)
+	if v, err := Verify(ctx, bytes.NewReader(save(t, admin))); err != nil || !v.Paused || v.Namespaces != 1 {
+		t.Errorf("the backup of the paused farm has %+v: %v", v, err)
+	}
+
+	token, _, err := admin.CreateToken(ctx, tasks.TokenOptions{Name: "alice", Role: tasks.RoleRun})
+	must(t, err)
+	wantError(t, "a user ends the pause", connect(t, token, addr).Unpause(ctx), tasks.ErrDenied)
+	must(t, admin.Unpause(ctx))
+	must(t, admin.Unpause(ctx))
+	if i, err := admin.Wait(ctx, wanted.ID); err != nil || string(i.Value) != `"new"` {
+		t.Errorf("the task after the pause: %+v, %v", i, err)
+	}
+	if n := countEvents(ctx, t, admin, "farm.unpause"); n != 1 {
+		t.Errorf("the audit log has the end of the pause %d times", n)
+	}
+}
+
+// wantPause checks that the pause is the only problem of work, and the reason why a task waits.
+func wantPause(ctx context.Context, t *testing.T, c *tasks.Client, task string) {
+	t.Helper()
+	const command = `"farm restore --unpause"`
+	status, err := c.Status(ctx)
+	must(t, err)
+	var stuck []tasks.Problem
+	for _, p := range status.Problems {
+		if p.Kind != "disk" { // that depends on the machine
+			stuck = append(stuck, p)
+		}
+	}
+	if len(stuck) != 1 || stuck[0].Kind != "stuck" || !strings.Contains(stuck[0].Remedy, command) {
+		t.Errorf("the problems are %+v", stuck)
+	}
+	if i, err := c.Get(ctx, task); err != nil || !strings.Contains(i.Waiting, command) {
+		t.Errorf("the task is %+v: %v", i, err)
+	}
+}
+
+func countEvents(ctx context.Context, t *testing.T, c *tasks.Client, action string) (n int) {
+	t.Helper()
+	for e, err := range c.Audit(ctx, 0) {
+		must(t, err)
+		if e.Action == action {
+			n++
+		}
+	}
+	return n
+}
