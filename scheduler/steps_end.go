@@ -186,7 +186,10 @@ func (s *State) cancelTasksOf(x *stepRecord) {
 			return
 		}
 		s.spend(stepping, t)
-		if !t.State.Final() {
+		switch {
+		case t.State == Queued && s.undoKeeps(x, t): // the status shows a failure, but no cancellation
+			s.fail(t, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
+		case !t.State.Final():
 			s.cancelTask(t)
 		}
 	}

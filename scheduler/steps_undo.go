@@ -12,7 +12,7 @@ import "slices"
 //	the message                         after the undo
 //	has failed or was cancelled         stays so, and a retry delivers it
 //	waits for a task outside the group  continues
-//	waits for a member of the group     is cancelled, and a retry delivers it
+//	waits for a member of the group     fails, and a retry delivers it
 //
 // The last row leaves the members as they were before the step, which the user has asked for.
 

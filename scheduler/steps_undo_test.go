@@ -50,6 +50,7 @@ func TestUndoKeepsTheMessagesOfSendersThatStay(t *testing.T) {
 			s.do(&SetQueue{Name: "paused", Paused: new(false)})
 			s.runAll()
 			s.wantLog("c0", ">")
+			s.wantState(cell+"/0/2", Failed)
 			s.wantLog("supplier", " ac0bank")
 			s.do(&Retry{ID: cell + "/0/0"})
 			s.do(&Retry{ID: cell + "/0/2"})

@@ -192,10 +192,11 @@ func (s *State) placeOf(t *TaskRecord) uint64 {
 	return t.Order
 }
 
-// arrive queues a task that enters its lines for the first time, or makes it a latecomer.
+// arrive queues a task that enters its lines for the first time, or makes it a latecomer. Fold tasks
+// never wait here, because divideFold puts them into their order within the line.
 func (s *State) arrive(t *TaskRecord) {
 	place := s.placeOf(t)
-	if !s.mustFollow(t, place) {
+	if t.FoldOf != "" || !s.mustFollow(t, place) {
 		s.enqueue(t)
 		return
 	}

@@ -81,7 +81,7 @@ func tellOfMessages(ctx context.Context, x *api.Step) {
 	switch {
 	case x.KeptMessages > 0:
 		tellOrWarn(ctx, "warning: %s, and %d kept because the undo does not restore their senders; "+
-			`those that "farm task list" shows as failed or cancelled run only if you retry them`, removed, x.KeptMessages)
+			`those that have failed run only if you retry them: see "farm task list --state failed"`, removed, x.KeptMessages)
 	case x.RemovedMessages > 0:
 		remark.Tell(ctx, removed+", none kept")
 	}

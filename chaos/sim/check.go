@@ -84,6 +84,7 @@ type expectedTask struct {
 	joinsLate bool       // a later entry may have given it its position
 
 	isFromOutside bool // a task outside the group of its step has sent it
+	lostReceiver  bool // it has been for the group of a step that was undone
 	needs         []string
 	requires      scheduler.Requirements
 	unique        *scheduler.UniqueKey

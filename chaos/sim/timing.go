@@ -126,7 +126,7 @@ func (c *checker) endedByScheduler(k *expectedTask, t *scheduler.TaskRecord) boo
 	switch {
 	case kind == "expired" && (k.deadline == 0 || c.clock < k.deadline):
 		c.w.fail("deadline", "task %s expired, but its deadline is %d and the log time is %d", k.id, k.deadline, c.clock)
-	case kind == "dependency" && !k.cannotStart():
+	case kind == "dependency" && !k.cannotStart() && !k.lostReceiver:
 		c.w.fail("after", "task %s failed because of its dependencies, which may still permit it: %v", k.id, k.after)
 	}
 	return kind != ""

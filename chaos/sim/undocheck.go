@@ -73,13 +73,13 @@ func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 }
 
 // keepMessagesFromOutside makes ordinary tasks of the messages whose senders an undo does not
-// restore. So they must not vanish, and only those for the group may be cancelled.
+// restore. So they must not vanish, and only those for the group may fail.
 func (x *expectedStep) keepMessagesFromOutside() {
 	x.tasks = slices.DeleteFunc(x.tasks, func(k *expectedTask) bool {
 		isKept := k.isFromOutside && k.final != scheduler.Succeeded
 		if isKept {
 			k.step = nil
-			k.givenUp = k.givenUp || slices.Contains(x.group, k.namespace)
+			k.lostReceiver = slices.Contains(x.group, k.namespace)
 		}
 		return isKept
 	})
