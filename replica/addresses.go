@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 )
 
 // checkAddresses sets empty listen addresses to their defaults and validates all addresses.
@@ -66,5 +68,20 @@ func (c *Config) webHosts() (list []string) {
 			list = append(list, host)
 		}
 	}
-	return list
+	return append(list, serviceHosts(c.Advertise)...)
+}
+
+// serviceHosts returns the names of the Kubernetes service "farm" in the namespace of a pod, if an
+// address has the form POD.SERVICE.NAMESPACE.svc[.DOMAIN]:PORT. Every certificate has the name "farm".
+func serviceHosts(address string) []string {
+	host, _, _ := net.SplitHostPort(address)
+	labels := strings.SplitN(host, ".", 5)
+	if len(labels) < 4 || labels[3] != "svc" {
+		return nil
+	}
+	service, domain := "farm."+labels[2], "cluster.local"
+	if len(labels) == 5 {
+		domain = cmp.Or(strings.TrimSuffix(labels[4], "."), domain)
+	}
+	return []string{service, service + ".svc", service + ".svc." + domain}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -25,6 +26,20 @@ func TestAdvertisedAddresses(t *testing.T) {
 		cfg.Data = "d"
 		if err := cfg.Validate(); !errors.Is(err, ErrConfig) {
 			t.Errorf("%+v: %v", cfg, err)
+		}
+	}
+}
+
+func TestCertificateNamesTheServiceOfAPod(t *testing.T) {
+	for host, want := range map[string][]string{
+		"farm-0.farm-peers.shop.svc":             {"farm.shop", "farm.shop.svc", "farm.shop.svc.cluster.local"},
+		"farm-0.farm-peers.shop.svc.example.org": {"farm.shop", "farm.shop.svc", "farm.shop.svc.example.org"},
+		"lab7.physics.example.org":               nil,
+		"10.0.0.1":                               nil,
+	} {
+		cfg := Config{Listen: ":7401", Advertise: host + ":7401"}
+		if got := cfg.webHosts(); !slices.Equal(got, append([]string{host}, want...)) {
+			t.Errorf("the certificate of %s has the names %q", host, got)
 		}
 	}
 }

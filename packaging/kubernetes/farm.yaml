@@ -128,7 +128,8 @@ spec:
     - {name: api, port: 7401, targetPort: api}
     - {name: http, port: 7402, targetPort: http}
 ---
-# The address for clients. It leads only to ready nodes.
+# The address for clients, the HTTP API and the dashboard. It leads only to ready nodes.
+# Keep its name, which is in the certificates of the nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -138,6 +139,7 @@ spec:
   selector: {app.kubernetes.io/name: farm}
   ports:
     - {name: api, port: 7401, targetPort: api}
+    - {name: http, port: 7402, targetPort: http}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

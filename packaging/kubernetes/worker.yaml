@@ -1,6 +1,6 @@
 # Workers for the farm of farm.yaml, in the same namespace. Set the image, and store a token first:
 #
-#   kubectl exec farm-0 -- farm token create --worker > worker.token
+#   kubectl exec farm-0 -- farm token create --worker --expires never > worker.token
 #   kubectl create secret generic farm-worker --from-file worker.token
 apiVersion: apps/v1
 kind: Deployment
@@ -37,7 +37,8 @@ spec:
             - {name: FARM_WORKER_TOKEN_FILE, value: /etc/farm/worker.token}
             - {name: FARM_WORKER_DRAIN_TIMEOUT, value: 1m}
             - {name: FARM_WORKER_LOG_FORMAT, value: json}
-            # Remove the sign to run more than cells. Their files are in /var/tmp.
+            # Remove the sign to run more than cells. Their files are in /var/tmp. The image of farm has no
+            # shell and no other command, so commands need an image of your own: see workers.md.
             #- {name: FARM_WORKER_ALLOW, value: "programs,commands"}
             # The defaults would be the CPUs and the memory of the whole machine.
             - {name: FARM_WORKER_SLOTS, value: "4"}

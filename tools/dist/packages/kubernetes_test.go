@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -99,11 +101,13 @@ func TestKubernetesObjectsFitTogether(t *testing.T) {
 	k := readObjects(t)
 	set, pod := k.set.Spec, k.set.Spec.Template
 	for rule, holds := range map[string]bool{
-		"pods start together":          set.PodManagementPolicy == apps.ParallelPodManagement,
-		"pods have names":              set.ServiceName == k.peers.Name && k.peers.Spec.ClusterIP == core.ClusterIPNone,
-		"only nodes find unready pods": k.peers.Spec.PublishNotReadyAddresses && !k.clients.Spec.PublishNotReadyAddresses,
-		"evictions leave a majority":   2*k.budget.Spec.MaxUnavailable.IntVal < *set.Replicas,
-		"pods have the image's user":   *pod.Spec.SecurityContext.RunAsUser == imageUser,
+		"pods start together":           set.PodManagementPolicy == apps.ParallelPodManagement,
+		"pods have names":               set.ServiceName == k.peers.Name && k.peers.Spec.ClusterIP == core.ClusterIPNone,
+		"only nodes find unready pods":  k.peers.Spec.PublishNotReadyAddresses && !k.clients.Spec.PublishNotReadyAddresses,
+		"clients reach the HTTP port":   slices.ContainsFunc(k.clients.Spec.Ports, func(p core.ServicePort) bool { return p.TargetPort.StrVal == "http" }),
+		"certificates name the service": k.clients.Name == "farm",
+		"evictions leave a majority":    2*k.budget.Spec.MaxUnavailable.IntVal < *set.Replicas,
+		"pods have the image's user":    *pod.Spec.SecurityContext.RunAsUser == imageUser,
 	} {
 		if !holds {
 			t.Errorf("broken rule: %s", rule)
@@ -186,10 +190,10 @@ func TestKubernetesPodsFormAFarm(t *testing.T) {
 	probe := func(pod localPod, p *core.Probe, status int) {
 		awaitStatus(t, "http://"+pod.addresses[k.port(p.HTTPGet.Port)]+p.HTTPGet.Path, status)
 	}
-	var stopLast func()
+	stops := make([]func(), len(pods))
 	for i, pod := range pods {
 		testcmd.Output(t, command(pod, append(container.Args, "--check")...))
-		stopLast = start(t, command(pod, container.Args...))
+		stops[i] = start(t, command(pod, container.Args...))
 		probe(pod, container.StartupProbe, http.StatusOK)
 		probe(pod, container.LivenessProbe, http.StatusOK)
 		if i == 0 {
@@ -202,10 +206,60 @@ func TestKubernetesPodsFormAFarm(t *testing.T) {
 
 	// The last pod loses its volume, and returns with the same name.
 	last := pods[len(pods)-1]
-	stopLast()
+	stops[len(pods)-1]()
 	os.RemoveAll(last.root + "/var")
 	testcmd.Output(t, command(pods[0], "node", "remove", "--force", last.name))
-	start(t, command(last, container.Args...))
+	stops[len(pods)-1] = start(t, command(last, container.Args...))
 	probe(last, container.ReadinessProbe, http.StatusOK)
 	testcmd.Contains(t, testcmd.Output(t, command(last, "node", "list", "-o", "{{.id}}")), "farm-0", "farm-1", "farm-2")
+
+	// All pods but the first lose their volumes. The Job runs on that volume, and all pods start again.
+	testcmd.Output(t, command(pods[0], "set", "shop", "total", "42"))
+	probe(pods[0], container.ReadinessProbe, http.StatusOK) // it has applied the change
+	for _, stop := range stops {
+		stop()
+	}
+	for _, pod := range pods[1:] {
+		os.RemoveAll(pod.root + "/var")
+	}
+	testcmd.Run(t, "", farm, k.recoverArgs(t, pods[0])...)
+	for _, pod := range pods {
+		start(t, command(pod, container.Args...))
+	}
+	for _, pod := range pods {
+		probe(pod, container.ReadinessProbe, http.StatusOK)
+	}
+	testcmd.Contains(t, testcmd.Output(t, command(last, "get", "shop", "total")), "42")
+}
+
+// recoverArgs checks that the Job of recover.yaml fits a pod, and returns its arguments with the paths of this machine.
+func (k *kubeObjects) recoverArgs(t *testing.T, remaining localPod) (args []string) {
+	var job batch.Job
+	scheme := runtime.NewScheme()
+	if err := batch.AddToScheme(scheme); err != nil {
+		t.Fatal(err)
+	}
+	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
+	if _, _, err := decoder.Decode([]byte(testcmd.Read(t, unpacked(t, "packaging/kubernetes/recover.yaml"))), nil, &job); err != nil {
+		t.Fatal(err)
+	}
+	pod := job.Spec.Template
+	container := pod.Spec.Containers[0]
+	for rule, holds := range map[string]bool{
+		"the Job has the volume of the pod": pod.Spec.Volumes[0].PersistentVolumeClaim.ClaimName == k.set.Spec.VolumeClaimTemplates[0].Name+"-"+remaining.name,
+		"the volume has the same path":      reflect.DeepEqual(container.VolumeMounts[0], k.container().VolumeMounts[0]),
+		"the Job has the user of the pod":   reflect.DeepEqual(pod.Spec.SecurityContext, k.set.Spec.Template.Spec.SecurityContext),
+		"the Job does not count as a node":  !labels.Set(k.peers.Spec.Selector).AsSelector().Matches(labels.Set(pod.Labels)),
+	} {
+		if !holds {
+			t.Errorf("broken rule: %s", rule)
+		}
+	}
+	for _, arg := range container.Args {
+		if strings.HasPrefix(arg, "/") {
+			arg = remaining.root + arg
+		}
+		args = append(args, arg)
+	}
+	return args
 }

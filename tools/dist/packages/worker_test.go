@@ -47,6 +47,9 @@ func TestKubernetesWorkerJoins(t *testing.T) {
 	if err := errors.Join(timeoutErr, offerErr); err != nil {
 		t.Fatal(err)
 	}
+	for _, file := range []string{"packaging/kubernetes/worker.yaml", "docs/workers.md"} {
+		testcmd.Contains(t, testcmd.Read(t, testcmd.Checkout+"/"+file), "farm-0 -- farm token create --worker --expires never")
+	}
 	selects := func(selector labels.Set) bool { return selector.AsSelector().Matches(labels.Set(pod.Labels)) }
 	for rule, holds := range map[string]bool{
 		"the deployment selects its pods": selects(d.Spec.Selector.MatchLabels),
