@@ -12707,6 +12707,7 @@ type NodeInfo struct {
 	NearLimits    []*LimitUsage `protobuf:"bytes,210,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`        // limits of the node that are nearly reached
 	Copies        *CopiesReport `protobuf:"bytes,1250,opt,name=copies,proto3" json:"copies,omitempty"`                                 // not set by older nodes
 	Memory        uint64        `protobuf:"varint,64,opt,name=memory,proto3" json:"memory,omitempty"`                                  // bytes that the system lets the node use; 0 if that is unknown
+	CutOff        bool          `protobuf:"varint,65,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`                    // the node has not reached its leader for some time; never set by older nodes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12956,6 +12957,13 @@ func (x *NodeInfo) GetMemory() uint64 {
 		return x.Memory
 	}
 	return 0
+}
+
+func (x *NodeInfo) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
 }
 
 // CopiesReport describes the chunks that the state has in files, and that a node lacks or has found damaged.
@@ -20759,7 +20767,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03max\x18\x04 \x01(\x04R\x03max\"%\n" +
 	"\rConfirmBackup\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\t\n" +
-	"\aUnpause\"\xd4\x06\n" +
+	"\aUnpause\"\xed\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -20797,7 +20805,8 @@ const file_farm_proto_rawDesc = "" +
 	"\vnear_limits\x18\xd2\x01 \x03(\v2\x13.farm.v1.LimitUsageR\n" +
 	"nearLimits\x12.\n" +
 	"\x06copies\x18\xe2\t \x01(\v2\x15.farm.v1.CopiesReportR\x06copies\x12\x16\n" +
-	"\x06memory\x18@ \x01(\x04R\x06memory\"\x93\x01\n" +
+	"\x06memory\x18@ \x01(\x04R\x06memory\x12\x17\n" +
+	"\acut_off\x18A \x01(\bR\x06cutOff\"\x93\x01\n" +
 	"\fCopiesReport\x12\x18\n" +
 	"\achecked\x18\x01 \x01(\x04R\achecked\x12\x18\n" +
 	"\alacking\x18\x02 \x01(\x04R\alacking\x12\x16\n" +

@@ -317,12 +317,12 @@ func TestCallForAnotherCluster(t *testing.T) {
 		}
 		other := peers.NewPool(func() string { return "c-of-others" }, (*credential.Token)(nil).Handshake)
 		defer other.Close()
-		if _, err := other.Info(testContext(t), n.API(), false); status.Code(err) != codes.FailedPrecondition {
-			t.Errorf("a peer of another cluster: %v", err)
+		if p := other.Probe(testContext(t), []string{n.API()})[0]; !p.Foreign() {
+			t.Errorf("a peer of another cluster: %v", p)
 		}
 		fresh := peers.NewPool(func() string { return "" }, (*credential.Token)(nil).Handshake)
 		defer fresh.Close()
-		if i, err := fresh.Info(testContext(t), n.API(), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
+		if i, err := fresh.Info(testContext(t), peers.Leader(&n.store.Store), false); err != nil || i.Cluster != n.store.Cluster() || i.Instance != n.store.Instance {
 			t.Errorf("a node without a cluster asks: %v, %v", i, err)
 		}
 	})

@@ -17,6 +17,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream/uplink"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 	"farm/tasks"
 )
@@ -86,7 +87,7 @@ func TestStoppedNodeOpensNoConnection(t *testing.T) {
 		c := startFakeCluster(t)
 		stopped := c.nodes[0]
 		c.stop(0)
-		if _, err := stopped.peers.Info(t.Context(), c.cfg[1].Listen, false); status.Code(err) != codes.Unavailable {
+		if _, err := stopped.peers.Info(t.Context(), peers.Peer{ID: c.cfg[1].ID, Address: c.cfg[1].Listen}, false); status.Code(err) != codes.Unavailable {
 			t.Errorf("the question of a stopped node: %v, want the code Unavailable", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"farm/fsm"
 	"farm/internal/dev/faketime"
 	"farm/replica/consensus"
+	"farm/replica/internal/peers"
 )
 
 // usedFolder returns the data folder of a node that has run some cells and stopped.
@@ -94,7 +95,7 @@ func TestLateReportsAreCounted(t *testing.T) {
 		if info() != 0 {
 			t.Fatal("refused before anything ran")
 		}
-		conn, err := n.peers.Conn(n.API())
+		conn, err := n.peers.Conn(peers.Leader(&n.store.Store))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"farm/internal/credential"
+	"farm/replica/consensus"
 	"farm/replica/internal/web"
 )
 
@@ -51,8 +53,11 @@ func (c WebConfig) validate() error {
 // HTTP returns the address of the HTTP listener, or "" if the node has none.
 func (n *Node) HTTP() string { return n.webAddr }
 
-// ready reports whether the node has caught up with the leader. It asks the leader, because heartbeats do not tell a
-// follower how far it is behind. Probes need no token, so simultaneous ones share a question.
+// ready reports whether the node votes, and has caught up with the leader. It asks the leader, because heartbeats do not
+// tell a follower how far it is behind. Probes need no token, so simultaneous ones share a question.
+//
+// A disruption budget of Kubernetes lets another pod go as soon as this one is ready, so a node must
+// first count for the majority. The leader makes it a voter whether or not it is ready.
 func (n *Node) ready() bool {
 	if !n.serving.Load() {
 		return false
@@ -63,7 +68,12 @@ func (n *Node) ready() bool {
 		goal := n.peers.LeaderApplied(ctx, &n.store.Store)
 		return goal > 0 && n.store.FSM.WaitApplied(ctx, goal) == nil, nil
 	})
-	return caughtUp.(bool)
+	return caughtUp.(bool) && n.votes()
+}
+
+// votes reports whether the newest configuration of this node names it as a voter.
+func (n *Node) votes() bool {
+	return slices.ContainsFunc(n.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == n.store.ID && s.Voter })
 }
 
 // listenWeb starts the HTTP listener, if the node has one.

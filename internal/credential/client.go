@@ -144,7 +144,21 @@ func (t transportCredentials) ClientHandshake(ctx context.Context, addr string, 
 	if err != nil {
 		return nil, nil, err
 	}
-	return t.TransportCredentials.ClientHandshake(ctx, addr, c)
+	c, info, err := t.TransportCredentials.ClientHandshake(ctx, addr, c)
+	return c, connInfo{info, c}, err
+}
+
+// connInfo is the description of a connection that gRPC passes to the credentials of its calls.
+type connInfo struct {
+	credentials.AuthInfo
+	conn net.Conn
+}
+
+// ConnOf returns the result of the HandshakeFunc for the connection that a call is about to use.
+// The context must be the one that credentials.PerRPCCredentials receive from a Channel.
+func ConnOf(ctx context.Context) net.Conn {
+	request, _ := credentials.RequestInfoFromContext(ctx)
+	return request.AuthInfo.(connInfo).conn
 }
 
 func (t transportCredentials) Clone() credentials.TransportCredentials { return t }

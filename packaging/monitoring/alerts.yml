@@ -38,6 +38,15 @@ groups:
           summary: "Node {{ $labels.member }} is {{ $value }} log entries behind"
           description: "Check the node's disk, processors and network. Stop no other node until it has caught up."
 
+      - alert: FarmNodeProblem
+        expr: max by (job) (farm_problems{kind="node"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} is silent, cannot reach its leader, lacks data or has a wrong clock"
+          description: "`farm status` names the node and the remedy."
+
       - alert: FarmFrequentElections
         expr: max by (job) (changes(farm_raft_term[15m])) > 3
         for: 1m

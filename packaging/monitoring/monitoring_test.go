@@ -123,6 +123,7 @@ func (f *watchedFarm) failNodes() {
 	f.awaitAlert("FarmNodeDown", fmt.Sprintf("instance=%q", f.cluster.HTTPAddrs()[victim]))
 	f.awaitAlert("FarmMemberUnreachable", member)
 	f.awaitAlert("FarmMemberBehind", member)
+	f.awaitAlert("FarmNodeProblem", "")
 	f.awaitAlert("FarmAttemptsLost", "")
 	leader := f.leader()
 	f.must(f.cluster.Kill(leader))

@@ -2,7 +2,8 @@
 // waits for a socket keeps the fake clock from advancing, but one that waits for this network does not.
 //
 // The network behaves like TCP between the loopback addresses of a machine. Connections have buffers
-// and deadlines, bytes take no time, and errors wrap the same system errors. It knows no host names.
+// and deadlines, bytes take no time, and errors wrap the same system errors. It knows only the host
+// names that a test sets.
 package memnet
 
 import (
@@ -25,6 +26,7 @@ var localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
+	names     map[string]netip.Addr
 	chosen    uint16 // number of ports that the network has chosen
 }
 
@@ -38,6 +40,27 @@ func (n *Network) FreeAddr() string {
 func (n *Network) chooseLocked(host netip.Addr) netip.AddrPort {
 	n.chosen++
 	return netip.AddrPortFrom(host, firstPort+n.chosen)
+}
+
+// SetName lets new connections to a host name go to an IP address. Open connections stay as they are.
+func (n *Network) SetName(name string, host netip.Addr) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.names == nil {
+		n.names = map[string]netip.Addr{}
+	}
+	n.names[name] = host
+}
+
+// resolve returns the IP address and the port of host:port.
+func (n *Network) resolve(address string) (netip.AddrPort, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	name, port, _ := net.SplitHostPort(address)
+	if host, known := n.names[name]; known {
+		address = net.JoinHostPort(host.String(), port)
+	}
+	return netip.ParseAddrPort(address)
 }
 
 // Listen listens on ip:port. Port 0 selects a free port.
@@ -62,14 +85,14 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects from 127.0.0.1 to ip:port. It does not wait until the listener accepts the connection.
+// Dial connects from 127.0.0.1 to host:port. It does not wait until the listener accepts the connection.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.DialFrom(ctx, localhost, address)
 }
 
 // DialFrom is like Dial, for a connection that comes from another host.
 func (n *Network) DialFrom(ctx context.Context, host netip.Addr, address string) (net.Conn, error) {
-	to, err := netip.ParseAddrPort(address)
+	to, err := n.resolve(address)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}

@@ -30,7 +30,7 @@ var leftOut = map[string][]string{
 	"farm/examples": {"TestGoOfPages", "TestWrongUseOfDeclaration"},
 	"farm/replica": {
 		"attachments_large_test.go", "attachments_test.go", "backlog_test.go", "budget_test.go", "chunkfiles_test.go",
-		"keyring_test.go", "localchunks_test.go", "manyworkers_test.go", "memory_test.go", "relay_test.go",
+		"keyring_test.go", "localchunks_test.go", "manyworkers_test.go", "memory_test.go", "names_test.go", "relay_test.go",
 		"replace_test.go", "requests_test.go", "slowlinks_test.go", "watch_test.go",
 	},
 	"farm/worker": {"memory_test.go"},

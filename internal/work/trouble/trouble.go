@@ -19,7 +19,7 @@ type Kind string
 
 // The kinds of problems.
 const (
-	Node     Kind = "node"     // a node is silent or behind, lacks chunks, or has a wrong clock
+	Node     Kind = "node"     // a node is silent, cut off or behind, lacks chunks, or has a wrong clock
 	Silent   Kind = "silent"   // the farm waits for long attempts of a silent worker
 	Aside    Kind = "aside"    // a worker is set aside, because tasks that fail there succeed elsewhere
 	Disk     Kind = "disk"     // a disk is full or nearly full
@@ -157,6 +157,10 @@ func (f *finder) nodes() {
 			}
 			f.add(Node, n.Id, remedy, "node %s does not answer", n.Id)
 			continue
+		}
+		if leader := f.Status.GetLeader(); n.CutOff && leader != "" && leader != n.Id {
+			const remedy = `check that both machines reach each other at the addresses in "farm node list --json"`
+			f.add(Node, "leader of "+n.Id, remedy, "node %s cannot reach its leader %s", n.Id, leader)
 		}
 		if lag := newest - n.Applied; lag > MaxLag {
 			f.add(Node, "log of "+n.Id, "check its disk, processors and network", "node %s is %d log entries behind", n.Id, lag)

@@ -48,6 +48,7 @@ func TestFind(t *testing.T) {
 	}
 	for want, change := range map[string]func(*Facts){
 		"node: node n2 does not answer":                                func(f *Facts) { f.Status.Nodes[1].Reachable = false },
+		"node: node n2 cannot reach its leader n1":                     func(f *Facts) { f.Status.Leader, f.Status.Nodes[1].CutOff = "n1", true },
 		"node: node n2 is 1001 log entries behind":                     func(f *Facts) { f.Status.Nodes[0].Applied++ },
 		"node: the clock of n1 is wrong: it is 5h0m0s ahead of":        func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(5*time.Hour + 1) },
 		"node: the clock of n1 is wrong: it is 1m30s behind":           func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(-90 * time.Second) },

@@ -106,7 +106,7 @@ func (n *Sender) catchUp(ctx context.Context) error {
 // oldLeaderApplied is LeaderApplied for a leader that may run release 0.1, which confirms its
 // index only as part of a status.
 func (n *Sender) oldLeaderApplied(ctx context.Context) uint64 {
-	c, err := n.peers.Conn(n.store.LeaderAPI())
+	c, err := n.peers.Conn(peers.Leader(&n.store.Store))
 	if err != nil {
 		return 0
 	}

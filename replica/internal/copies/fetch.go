@@ -17,6 +17,7 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 )
 
 const (
@@ -108,11 +109,10 @@ func (k *Keeper) sources() []consensus.Server {
 
 // fetchFrom calls have for each of the chunks that a member has, and checks their hashes.
 func (k *Keeper) fetchFrom(ctx context.Context, s consensus.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	_, address, _ := consensus.SplitAddress(s.Address)
-	if _, err := k.peers.Info(ctx, address, false); err != nil { // a frozen node would cost the whole time of a transfer
+	if _, err := k.peers.Info(ctx, peers.Member(s), false); err != nil { // a frozen node would cost the whole time of a transfer
 		return err
 	}
-	conn, err := k.bulk.Conn(address)
+	conn, err := k.bulk.Conn(peers.Member(s))
 	if err != nil {
 		return err
 	}

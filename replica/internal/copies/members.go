@@ -14,6 +14,7 @@ import (
 	"farm/internal/chunk"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -125,9 +126,9 @@ func (k *Keeper) census(ctx context.Context, index uint64) *census {
 	var wg sync.WaitGroup
 	for _, s := range members {
 		wg.Go(func() {
-			_, address, instance := consensus.SplitAddress(s.Address)
-			info, err := k.peers.Info(ctx, address, false)
-			if err != nil || info.Id != s.ID || info.Instance != instance || info.Copies == nil {
+			_, _, instance := consensus.SplitAddress(s.Address)
+			info, err := k.peers.Info(ctx, peers.Member(s), false)
+			if err != nil || info.Instance != instance || info.Copies == nil {
 				return
 			}
 			mu.Lock()

@@ -125,7 +125,7 @@ func (k *Keeper) requestFence(ctx context.Context) error {
 		if k.store.Leads() {
 			return k.raiseFence(ctx, ticket)
 		}
-		conn, err := k.peers.Conn(k.store.LeaderAPI())
+		conn, err := k.peers.Conn(peers.Leader(&k.store.Store))
 		if err != nil {
 			return err
 		}

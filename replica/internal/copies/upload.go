@@ -19,6 +19,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 )
 
@@ -205,7 +206,7 @@ func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link 
 		}
 	}
 	defer window.Release(weight)
-	_, address, instance := consensus.SplitAddress(to.Address)
+	_, _, instance := consensus.SplitAddress(to.Address)
 	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.ticket, Hashes: chunk.Hashes(u.hashes)}
 	if link {
 		q.LinkFrom = k.store.ID
@@ -214,7 +215,7 @@ func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link 
 			q.Parts = append(q.Parts, c.Bytes)
 		}
 	}
-	conn, err := k.bulk.Conn(address)
+	conn, err := k.bulk.Conn(peers.Member(to))
 	if err != nil {
 		return err
 	}

@@ -7,9 +7,9 @@ import (
 
 	"farm/api"
 	"farm/internal/base/sys/clock"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/peers"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )
@@ -104,16 +104,15 @@ func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 			continue
 		}
 		wg.Go(func() {
-			_, addr, _ := consensus.SplitAddress(s.Address)
 			before := n.store.Clock.CalendarTime()
-			i, err := n.peers.Ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
-			if err == nil && i.Id == s.ID {
+			i, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
+			if err == nil {
 				n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
 				n.memories.set(s.ID, i.Memory)
 			} else {
 				n.disks.forget(s.ID)
 			}
-			if err != nil || i.Id != s.ID || i.Clock == 0 { // older versions do not send their clock
+			if err != nil || i.Clock == 0 { // older versions do not send their clock
 				return
 			}
 			mu.Lock()

@@ -3,7 +3,7 @@
 //
 // The leader adds, promotes and removes members, keeps their keys in the state, and raises the
 // feature level. It also checks their clocks and disks. Each node compares its state with that of
-// the others.
+// the others, and checks that it reaches the leader.
 //
 // The package never answers the calls of clients or workers, and knows nothing about tasks.
 package membership

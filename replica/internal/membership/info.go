@@ -23,6 +23,7 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 		}
 	}
 	if q.LogTime != 0 {
+		n.leaderLink.recordQuestion()
 		n.store.Clock.FollowLeader(q.LogTime)
 		if q.ClockAhead != nil {
 			n.reportClock(*q.ClockAhead)
@@ -38,6 +39,7 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	}
 	v.Copies = n.copies.Report()
 	v.Memory = n.cfg.Memory()
+	v.CutOff = n.leaderLink.isCutOff(leader)
 	n.cfg.Describe(v)
 	d := n.folder.ReadDisk(n.store.FSM, n.log)
 	v.Data, v.Room, v.LeastRoom = d.Path, d.Free, d.Needed

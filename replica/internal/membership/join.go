@@ -85,9 +85,12 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 			if err := n.guard.FetchTrust(ctx, p); err != nil {
 				return false, err
 			}
-			return n.askToJoin(ctx, p.Address, me)
+			return n.askToJoin(ctx, p.Peer(), me)
 		default:
-			servers = append(servers, consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)})
+			s := consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
+			if !slices.Contains(servers, s) { // two names can lead to one node
+				servers = append(servers, s)
+			}
 		}
 	}
 	if n.cfg.BootstrapExpect == 0 {
@@ -123,10 +126,13 @@ func (n *Members) awaitCluster(ctx context.Context) error {
 	return nil
 }
 
-// checkAdvertised logs a warning if the advertised API address does not lead to this node.
+// checkAdvertised logs a warning if the advertised API address does not lead to this node. It first
+// waits until a name server can know the present IP address.
 func (n *Members) checkAdvertised(ctx context.Context) {
+	const pause = 2 * time.Second // a connection that has failed before the node served is open by then
+	end := time.Now().Add(max(pause, outdatedFor(n.store.APIAddr)))
 	p := n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
-	if p.Err != nil && background.Sleep(ctx, 2*peers.ReconnectParams.Backoff.MaxDelay) { // the error can be from before the node served
+	for p.Info.GetInstance() != n.store.Instance && time.Now().Before(end) && background.Sleep(ctx, pause) {
 		p = n.peers.Probe(ctx, []string{n.store.APIAddr})[0]
 	}
 	switch {
@@ -157,18 +163,18 @@ func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 	return true, err
 }
 
-// askToJoin asks the node at addr to add this node to the cluster, or to record its new
+// askToJoin asks another node to add this node to the cluster, or to record its new
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
-func (n *Members) askToJoin(ctx context.Context, addr string, me consensus.Server) (bool, error) {
-	r, err := n.sendJoin(ctx, addr, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
+func (n *Members) askToJoin(ctx context.Context, to peers.Peer, me consensus.Server) (bool, error) {
+	r, err := n.sendJoin(ctx, to, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: scheduler.NewestLevel})
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("%s: %s", addr, errs.Reason(err))
+		return false, fmt.Errorf("%s: %s", to.Address, errs.Reason(err))
 	case r.Error == nil:
 		return true, nil
 	case r.Error.Code == api.Code_UNAVAILABLE:
-		return false, fmt.Errorf("%s: %s", addr, r.Error.Message)
+		return false, fmt.Errorf("%s: %s", to.Address, r.Error.Message)
 	}
 	return false, fmt.Errorf("%w: %s", errs.ErrJoin, r.Error.Message)
 }

@@ -55,6 +55,8 @@ type Members struct {
 	clockWrong  atomic.Bool // true while the wall clock is wrong and the node has logged that
 	disks       disks
 	memories    memories
+	leaderLink  leaderLink
+	takeovers   takeovers
 }
 
 // Config has the settings of a member.
@@ -73,12 +75,12 @@ type Config struct {
 // New returns the membership of a node. CheckOutdated works at once, and the other methods
 // need the log of the store.
 func New(cfg Config, st *raftstore.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, files *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
-	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, copies: files, life: life, log: log}
+	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, copies: files, life: life, log: log, takeovers: takeovers{}}
 }
 
 // Start starts the goroutines that run from the beginning.
 func (n *Members) Start() {
-	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines)
+	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines, n.watchLeader)
 }
 
 // Enter waits until this node is a member of a cluster that has a leader, and knows its keys. The
@@ -181,25 +183,21 @@ func (n *Members) MemberInfo(ctx context.Context, s consensus.Server) *api.NodeI
 
 // askMember is MemberInfo that also asks for the hash of the state if hash is true.
 func (n *Members) askMember(ctx context.Context, s consensus.Server, hash bool) *api.NodeInfo {
-	_, addr, _ := consensus.SplitAddress(s.Address)
-	i, err := n.peers.Info(ctx, addr, hash)
-	if err != nil || i.Id != s.ID {
-		return nil
-	}
+	i, _ := n.peers.Info(ctx, peers.Member(s), hash)
 	return i
 }
 
 func (n *Members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	addr := n.store.LeaderAPI()
-	if addr == "" || addr == n.store.APIAddr {
+	leader := peers.Leader(&n.store.Store)
+	if leader.Address == "" || leader.Address == n.store.APIAddr {
 		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
 	}
-	return n.sendJoin(ctx, addr, q)
+	return n.sendJoin(ctx, leader, q)
 }
 
 // sendJoin calls Join at another node.
-func (n *Members) sendJoin(ctx context.Context, addr string, q *api.JoinRequest) (*api.JoinReply, error) {
-	c, err := n.peers.Conn(addr)
+func (n *Members) sendJoin(ctx context.Context, to peers.Peer, q *api.JoinRequest) (*api.JoinReply, error) {
+	c, err := n.peers.Conn(to)
 	if err != nil {
 		return nil, err
 	}
@@ -250,8 +248,12 @@ func (n *Members) promoteMember(ctx context.Context, s consensus.Server, goal ui
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.Timeout)
 	defer cancel()
+	predecessors, certain := n.findPredecessors(ctx, s)
+	if !certain {
+		return
+	}
 	err := n.copies.Promote(ctx, s, i.Copies, func() error {
-		if err := n.removePredecessors(ctx, s); err != nil {
+		if err := n.removePredecessors(ctx, predecessors, s); err != nil {
 			return err
 		}
 		return n.store.Raft.Promote(ctx, s)

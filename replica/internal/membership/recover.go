@@ -113,8 +113,8 @@ func allLost(others []consensus.Server, lost []string) error {
 // isGone returns an error if a member answers, or if an unknown program listens at its address.
 func isGone(ctx context.Context, s consensus.Server, ask *peers.Pool) error {
 	_, address, instance := consensus.SplitAddress(s.Address)
-	info, err := ask.Info(ctx, address, false)
-	p := peers.Probe{Address: address, Info: info, Err: err}
+	p := ask.Probe(ctx, []string{address})[0]
+	info, err := p.Info, p.Err
 	switch {
 	case err == nil && info.Id != s.ID, p.Foreign():
 		return nil // another node uses the address now

@@ -130,7 +130,7 @@ func (n *Members) CheckContact(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	if leader != n.store.ID {
-		return n.askToJoin(ctx, n.store.LeaderAPI(), me)
+		return n.askToJoin(ctx, peers.Leader(&n.store.Store), me)
 	}
 	if n.runsElsewhere(ctx, servers[at], me.Address) {
 		return false, fmt.Errorf("%w: %s", errs.ErrJoin, explainRunning(servers[at], me.Address))
@@ -174,7 +174,7 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 	if leader == nil {
 		for _, p := range found {
 			if p.Err == nil && !n.IsConfigured(me) {
-				_, _ = n.askToJoin(ctx, p.Address, me) // without a leader, the node only records the address
+				_, _ = n.askToJoin(ctx, p.Peer(), me) // without a leader, the node only records the address
 			}
 		}
 		return fmt.Errorf("%w%s", errNoLeader, noAnswer(silent))
@@ -183,7 +183,7 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 		return fmt.Errorf("%w: node %s is no longer a member of farm %s, according to its leader %s at %s. To add this machine again, start it with an empty data folder and --join",
 			ErrRemoved, n.store.ID, n.store.Cluster(), leader.Id, leader.Api)
 	}
-	if _, err := n.askToJoin(ctx, leader.Api, me); err != nil { // this node is a member, so only its address changes
+	if _, err := n.askToJoin(ctx, peerOf(leader), me); err != nil { // this node is a member, so only its address changes
 		return err
 	}
 	if heard, _, _ := n.store.Raft.Leader(); heard != "" {
@@ -192,6 +192,9 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 	return fmt.Errorf("the leader %s at %s does not reach this node at %s: check that other machines can use this address, or set --advertise-raft", leader.Id, leader.Raft, n.store.RaftAddr)
 }
 
+// peerOf returns the node of a description, at the address that it advertises.
+func peerOf(i *api.NodeInfo) peers.Peer { return peers.Peer{ID: i.Id, Address: i.Api} }
+
 func (n *Members) isAmong(members []*api.NodeInfo) bool {
 	return slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.ID })
 }
@@ -199,10 +202,10 @@ func (n *Members) isAmong(members []*api.NodeInfo) bool {
 // confirmMembers asks a leader for the members after a barrier, because a deposed leader does not know the newest
 // ones. It returns the same values as askLeader.
 func (n *Members) confirmMembers(ctx context.Context, leader *api.NodeInfo) (*api.NodeInfo, []*api.NodeInfo) {
-	if n.peers.Barrier(ctx, leader.Api) != nil {
+	if n.peers.Barrier(ctx, peerOf(leader)) != nil {
 		return nil, nil
 	}
-	members := n.askMembers(ctx, leader.Api)
+	members := n.askMembers(ctx, peerOf(leader))
 	if len(members) == 0 {
 		return nil, nil
 	}
@@ -245,15 +248,15 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 		if p.Err != nil || p.Info.Leader == "" || p.Info.Leader == n.store.ID {
 			continue
 		}
-		leader, members = p.Info, n.askMembers(ctx, p.Address)
+		leader, members = p.Info, n.askMembers(ctx, p.Peer())
 		if leader.Id != leader.Leader {
 			at := slices.IndexFunc(members, func(m *api.NodeInfo) bool { return m.Id == leader.Leader })
 			if at < 0 {
 				continue
 			}
-			address := members[at].Api
-			leader, _ = n.peers.Info(ctx, address, false)
-			members = n.askMembers(ctx, address)
+			named := peerOf(members[at])
+			leader, _ = n.peers.Info(ctx, named, false)
+			members = n.askMembers(ctx, named)
 		}
 		if leader != nil && leader.Id == leader.Leader && len(members) > 0 {
 			return leader, members
@@ -263,8 +266,8 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 }
 
 // askMembers asks a node for the list of members. The list contains only their addresses.
-func (n *Members) askMembers(ctx context.Context, address string) []*api.NodeInfo {
-	c, err := n.peers.Conn(address)
+func (n *Members) askMembers(ctx context.Context, to peers.Peer) []*api.NodeInfo {
+	c, err := n.peers.Conn(to)
 	if err != nil {
 		return nil
 	}

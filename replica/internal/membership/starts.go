@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -117,12 +118,12 @@ func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
 func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
 	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: scheduler.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
 	var r *api.JoinReply
-	if addr := n.store.LeaderAPI(); n.store.Leads() {
+	if leader := peers.Leader(&n.store.Store); n.store.Leads() {
 		r, err = n.recordMemberStart(ctx, q)
-	} else if addr == "" {
+	} else if leader.Address == "" {
 		return false, errNoLeader
 	} else {
-		r, err = n.sendJoin(ctx, addr, q)
+		r, err = n.sendJoin(ctx, leader, q)
 	}
 	switch {
 	case err != nil:

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
@@ -10,11 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"farm/api"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 )
@@ -26,47 +29,90 @@ var ReconnectParams = grpc.ConnectParams{
 	MinConnectTimeout: time.Second,
 }
 
-// Pool holds one connection for each address of another node.
+// Peer is another node, and the API address at which this node expects it.
+type Peer struct{ ID, Address string }
+
+// Member returns the peer for a member of the configuration.
+func Member(s logtypes.Server) Peer {
+	_, address, _ := logtypes.SplitAddress(s.Address)
+	return Peer{s.ID, address}
+}
+
+// Leader returns the leader that a node knows. Its address is empty if the leader is unknown.
+func Leader(n *store.Store) Peer {
+	id, address, _ := n.Log.Leader()
+	return Member(logtypes.Server{ID: id, Address: address})
+}
+
+// Pool holds one channel for each peer. A call reaches that peer, or fails: see identity.go.
 type Pool struct {
 	cluster   func() string // returns the ID of this node's cluster, or "" if it has none yet
 	handshake credential.HandshakeFunc
 
-	mu    sync.Mutex
-	conns map[string]*credential.Channel // nil after Close
+	mu sync.Mutex
+	// conns is nil after Close. The keys without an ID belong to idle channels of probes.
+	conns map[Peer]*credential.Channel
 }
 
 // errClosed lets the callers of a stopping node try another node.
 var errClosed = status.Error(codes.Unavailable, "the node is stopping")
+
+// errNoPeer is the error of a call for the leader while none is known.
+var errNoPeer = status.Error(codes.Unavailable, "there is no leader")
 
 // Timeout limits the wait for the answer of another node.
 const Timeout = time.Second
 
 // NewPool returns a pool without connections.
 func NewPool(cluster func() string, handshake credential.HandshakeFunc) *Pool {
-	return &Pool{cluster: cluster, handshake: handshake, conns: map[string]*credential.Channel{}}
+	return &Pool{cluster: cluster, handshake: handshake, conns: map[Peer]*credential.Channel{}}
 }
 
-// Conn returns the connection to an API address.
-func (p *Pool) Conn(addr string) (*credential.Channel, error) {
+// Conn returns the channel to a peer.
+func (p *Pool) Conn(to Peer) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.conns == nil {
 		return nil, errClosed
 	}
-	if c := p.conns[addr]; c != nil {
+	if to.ID == "" {
+		return nil, errNoPeer
+	}
+	if c := p.conns[to]; c != nil {
 		return c, nil
 	}
-	options := append(NameCluster(p.cluster),
+	check := &identityCheck{want: to, secure: p.handshake}
+	c, err := p.dial(to.Address, check.handshake, grpc.WithPerRPCCredentials(check))
+	if err != nil {
+		return nil, err
+	}
+	check.channel, p.conns[to] = c, c
+	return c, nil
+}
+
+// dial returns a new channel with the settings for calls between nodes.
+func (p *Pool) dial(addr string, handshake credential.HandshakeFunc, options ...grpc.DialOption) (*credential.Channel, error) {
+	options = append(options, NameCluster(p.cluster)...)
+	options = append(options,
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
 		grpc.WithStaticStreamWindowSize(streams.Window), grpc.WithStaticConnWindowSize(streams.ConnectionWindow),
 		grpc.WithConnectParams(ReconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
-	c, err := credential.Dial(addr, p.handshake, options...)
+	return credential.Dial(addr, handshake, options...)
+}
+
+// DialPlain opens a TCP connection to a peer, for bytes that this node cannot read. It looks up no
+// name, but uses the IP address at which the peer has just answered.
+func (p *Pool) DialPlain(ctx context.Context, to Peer) (net.Conn, error) {
+	c, err := p.Conn(to)
 	if err != nil {
 		return nil, err
 	}
-	p.conns[addr] = c
-	return c, nil
+	var answered peer.Peer
+	if _, err := api.NewPeersClient(c).Info(ctx, &api.InfoRequest{}, grpc.Peer(&answered)); err != nil {
+		return nil, err
+	}
+	return hosts.Dial(ctx, answered.Addr.String())
 }
 
 // Reconnect makes broken connections try again at once.
@@ -89,16 +135,21 @@ func (p *Pool) Close() {
 }
 
 // Info asks a node to describe itself, with the hash of its state if hash is true.
-func (p *Pool) Info(ctx context.Context, addr string, hash bool) (*api.NodeInfo, error) {
-	return p.Ask(ctx, addr, &api.InfoRequest{Hash: hash})
+func (p *Pool) Info(ctx context.Context, to Peer, hash bool) (*api.NodeInfo, error) {
+	return p.Ask(ctx, to, &api.InfoRequest{Hash: hash})
 }
 
 // Ask sends a node a request for its description.
-func (p *Pool) Ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
-	c, err := p.Conn(addr)
+func (p *Pool) Ask(ctx context.Context, to Peer, q *api.InfoRequest) (*api.NodeInfo, error) {
+	c, err := p.Conn(to)
 	if err != nil {
 		return nil, err
 	}
+	return ask(ctx, c, to.Address, q)
+}
+
+// ask sends a request for a description on the channel to an address.
+func ask(ctx context.Context, c *credential.Channel, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
 	hosts.Await(ctx, addr) // callers conclude from silence that a node is down
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -106,9 +157,9 @@ func (p *Pool) Ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.N
 	return info, c.Explain(err)
 }
 
-// Barrier returns nil if the node at addr leads, and has applied all changes that were committed before.
-func (p *Pool) Barrier(ctx context.Context, addr string) error {
-	_, err := p.Ask(ctx, addr, &api.InfoRequest{Barrier: true})
+// Barrier returns nil if a peer leads, and has applied all changes that were committed before.
+func (p *Pool) Barrier(ctx context.Context, to Peer) error {
+	_, err := p.Ask(ctx, to, &api.InfoRequest{Barrier: true})
 	return err
 }
 
@@ -137,10 +188,6 @@ func (p *Pool) LeaderApplied(ctx context.Context, n *store.Store) uint64 {
 	if n.Leads() && n.Log.ReadBarrier(ctx) == nil {
 		return n.FSM.Applied()
 	}
-	addr := n.LeaderAPI()
-	if addr == "" {
-		return 0
-	}
-	info, _ := p.Ask(ctx, addr, &api.InfoRequest{Barrier: true})
+	info, _ := p.Ask(ctx, Leader(n), &api.InfoRequest{Barrier: true})
 	return info.GetApplied()
 }

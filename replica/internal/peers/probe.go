@@ -12,7 +12,7 @@ import (
 	"farm/replica/internal/errs"
 )
 
-// Probe is the answer of the node at an address, or the error if there is none.
+// Probe is the answer of whichever node is at an address, or the error if there is none.
 type Probe struct {
 	Address string
 	Info    *api.NodeInfo
@@ -30,13 +30,59 @@ func (p *Pool) ProbeWith(ctx context.Context, addresses []string, q *api.InfoReq
 	var wg sync.WaitGroup
 	for i, a := range addresses {
 		wg.Go(func() {
-			info, err := p.Ask(ctx, a, q)
+			info, err := p.probe(ctx, a, q)
 			found[i] = Probe{a, info, err}
 		})
 	}
 	wg.Wait()
 	return found
 }
+
+// probe asks the node at an address. No ID says which node that should be, so the connection stays
+// open only while nothing suggests an outdated lookup. Otherwise all later probes of "farm-1:7401"
+// could go to the node that advertises "farm-2:7401".
+func (p *Pool) probe(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
+	c, err := p.borrow(addr)
+	if err != nil {
+		return nil, err
+	}
+	info, err := ask(ctx, c, addr, q)
+	otherNode := err == nil && info.Api != addr
+	if otherNode || isStranger(err) || !p.giveBack(addr, c) {
+		c.Close()
+	}
+	return info, err
+}
+
+// borrow returns a channel to an address, which no other probe uses.
+func (p *Pool) borrow(addr string) (*credential.Channel, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.conns == nil {
+		return nil, errClosed
+	}
+	key := Peer{Address: addr}
+	if c := p.conns[key]; c != nil {
+		delete(p.conns, key)
+		return c, nil
+	}
+	return p.dial(addr, p.handshake)
+}
+
+// giveBack keeps a channel for the next probe, and reports whether the pool had a place for it.
+func (p *Pool) giveBack(addr string, c *credential.Channel) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := Peer{Address: addr}
+	if p.conns == nil || p.conns[key] != nil {
+		return false
+	}
+	p.conns[key] = c
+	return true
+}
+
+// Peer returns the node that has answered.
+func (p Probe) Peer() Peer { return Peer{p.Info.GetId(), p.Address} }
 
 // Foreign reports whether the node belongs to another cluster.
 func (p Probe) Foreign() bool {

@@ -10,6 +10,7 @@ import (
 	"farm/api"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/streams"
 )
 
@@ -108,14 +109,14 @@ func (h *forwarder) forward(ctx context.Context, calls []*Call) {
 		h.n.Handle(calls)
 		return
 	}
-	addr := h.n.store.LeaderAPI()
-	if addr == "" || addr == h.n.store.APIAddr {
+	leader := peers.Leader(h.n.store)
+	if leader.Address == "" || leader.Address == h.n.store.APIAddr {
 		h.putBack(calls)
 		return
 	}
-	if h.leader == nil || h.leader.addr != addr || h.leader.ctx.Err() != nil {
+	if h.leader == nil || h.leader.to != leader || h.leader.ctx.Err() != nil {
 		h.closeLink()
-		l, err := h.openLink(ctx, addr)
+		l, err := h.openLink(ctx, leader)
 		if err != nil {
 			h.putBack(calls)
 			return
@@ -142,7 +143,7 @@ func (h *forwarder) closeLink() {
 // leaderLink is the stream on which this node forwards calls to the leader.
 type leaderLink struct {
 	h      *forwarder
-	addr   string
+	to     peers.Peer
 	ctx    context.Context
 	cancel context.CancelFunc
 	g      api.Farm_DoClient
@@ -155,13 +156,13 @@ type leaderLink struct {
 	keptBytes int64 // size of the pending calls that have their data but no credit; only receive uses it
 }
 
-func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, error) {
-	conn, err := h.n.peers.Conn(addr)
+func (h *forwarder) openLink(ctx context.Context, to peers.Peer) (*leaderLink, error) {
+	conn, err := h.n.peers.Conn(to)
 	if err != nil {
 		return nil, err
 	}
-	l := &leaderLink{h: h, addr: addr, pending: map[uint64]*Call{}}
-	l.ctx, l.cancel = h.n.leaderStreams.add(ctx, addr)
+	l := &leaderLink{h: h, to: to, pending: map[uint64]*Call{}}
+	l.ctx, l.cancel = h.n.leaderStreams.add(ctx, to.Address)
 	if l.g, err = api.NewFarmClient(conn).Do(l.ctx); err != nil {
 		l.cancel()
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -96,13 +97,13 @@ func (n *Router) findChunks(ctx context.Context, worker string, hashes []chunk.H
 // getFromLeader forwards a request for chunks. It asks for a barrier itself, because the nodes of earlier
 // releases report a missing chunk without one.
 func (n *Router) getFromLeader(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
-	addr := n.store.LeaderAPI()
-	c, fault := n.chunksOfLeaderAt(addr, false)
+	leader := peers.Leader(n.store)
+	c, fault := n.chunksOf(leader, false)
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
 	}
 	get := func() (*api.PartsFound, error) { return c.Get(ctx, &api.GetParts{Hashes: q.Hashes, Forwarded: true}) }
-	return confirmMissing(get, func() error { return n.peers.Barrier(ctx, addr) })
+	return confirmMissing(get, func() error { return n.peers.Barrier(ctx, leader) })
 }
 
 // confirmMissing returns the answer of get. If that lacks a chunk, it asks again after a barrier.

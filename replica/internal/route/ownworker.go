@@ -12,25 +12,26 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
 // DialLeader opens a stream on which the node's own worker receives tasks.
 func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
-	addr := n.store.LeaderAPI()
-	if addr == "" {
+	leader := peers.Leader(n.store)
+	if leader.Address == "" {
 		return nil, errors.New("there is no leader")
 	}
-	if addr == n.store.APIAddr && n.store.Leads() {
-		ctx, _ := n.leaderStreams.add(ctx, addr) // it ends together with the caller's context
+	if leader.Address == n.store.APIAddr && n.store.Leads() {
+		ctx, _ := n.leaderStreams.add(ctx, leader.Address) // it ends together with the caller's context
 		return ownStream{n.attachInProcess(ctx), n}, nil
 	}
-	conn, err := n.peers.Conn(addr)
+	conn, err := n.peers.Conn(leader)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := n.leaderStreams.add(ctx, addr)
+	ctx, cancel := n.leaderStreams.add(ctx, leader.Address)
 	s, err := api.NewWorkersClient(conn).Attach(ctx, grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
 		cancel()

@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 )
 
 // stagingLevel is the feature level from which all nodes know staged files. An earlier node would acknowledge a message
@@ -97,15 +98,15 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 // leaderChunks returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
 func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
-	return n.chunksOfLeaderAt(n.store.LeaderAPI(), forwarded)
+	return n.chunksOf(peers.Leader(n.store), forwarded)
 }
 
-// chunksOfLeaderAt is leaderChunks for a caller that has the result of LeaderAPI.
-func (n *Router) chunksOfLeaderAt(addr string, forwarded bool) (api.PartsClient, *api.Error) {
-	if forwarded || addr == "" || addr == n.store.APIAddr && !n.store.Leads() {
+// chunksOf is leaderChunks for a caller that already knows the leader.
+func (n *Router) chunksOf(leader peers.Peer, forwarded bool) (api.PartsClient, *api.Error) {
+	if forwarded || leader.Address == "" || leader.Address == n.store.APIAddr && !n.store.Leads() {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
 	}
-	conn, err := n.peers.Conn(addr)
+	conn, err := n.peers.Conn(leader)
 	if err != nil {
 		return nil, errs.API(api.Code_UNAVAILABLE, "%v", err)
 	}

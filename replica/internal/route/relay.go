@@ -11,9 +11,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/base/net/hosts"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/leaderstream/relay"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
 
@@ -34,7 +35,7 @@ type relayServer struct {
 // Carry implements api.RelayServer. The connection to the leader has no key of this node, and ends when
 // another node leads.
 func (r relayServer) Carry(g api.Relay_CarryServer) error {
-	addr, err := r.destination(g.Context())
+	leader, err := r.destination(g.Context())
 	if err != nil {
 		return err
 	}
@@ -45,11 +46,11 @@ func (r relayServer) Carry(g api.Relay_CarryServer) error {
 		return status.Errorf(codes.ResourceExhausted, "node %s relays %d workers, which is its limit: raise its ulimit -n, or let workers reach each node",
 			r.n.store.ID, cap(r.open))
 	}
-	ctx, cancel := r.n.leaderStreams.add(g.Context(), addr)
+	ctx, cancel := r.n.leaderStreams.add(g.Context(), leader.Address)
 	defer cancel()
-	conn, err := dialLeader(ctx, addr)
+	conn, err := r.dialLeader(ctx, leader)
 	if err != nil {
-		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %v", r.n.store.ID, err)
+		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %s", r.n.store.ID, errs.Reason(err))
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
 	if err := g.Send(&api.Piece{}); err != nil {
@@ -59,23 +60,24 @@ func (r relayServer) Carry(g api.Relay_CarryServer) error {
 	return nil
 }
 
-// destination returns the leader's address, if this node can relay a call to it. The caller names the
+// destination returns the leader, if this node can relay a call to it. The caller names the
 // address, but cannot choose it.
-func (r relayServer) destination(ctx context.Context) (string, error) {
+func (r relayServer) destination(ctx context.Context) (peers.Peer, error) {
 	st := r.n.store
-	addr := st.LeaderAPI()
+	leader := peers.Leader(st)
+	addr := leader.Address
 	switch {
 	case addr == "" || addr == st.APIAddr || !slices.Contains(metadata.ValueFromIncomingContext(ctx, api.LeaderKey), addr):
-		return "", status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", st.ID)
+		return peers.Peer{}, status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", st.ID)
 	case st.Level() < scheduler.ReturningWorkers: // the leader would take the end of this node for the death of the worker
-		return "", status.Errorf(codes.FailedPrecondition, "nodes relay from feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
+		return peers.Peer{}, status.Errorf(codes.FailedPrecondition, "nodes relay from feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
 			scheduler.ReturningWorkers, st.Level())
 	}
-	return addr, nil
+	return leader, nil
 }
 
-func dialLeader(ctx context.Context, addr string) (net.Conn, error) {
+func (r relayServer) dialLeader(ctx context.Context, leader peers.Peer) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, relayDialTimeout)
 	defer cancel()
-	return hosts.Dial(ctx, addr)
+	return r.n.peers.DialPlain(ctx, leader)
 }

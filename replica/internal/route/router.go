@@ -404,11 +404,11 @@ const forwardedKey = "farm-passed-on"
 // watchLeader forwards a watch to the leader and sends the leader's events to the client.
 func (n *Router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	md, _ := metadata.FromIncomingContext(g.Context())
-	addr := n.store.LeaderAPI()
-	if addr == "" || addr == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {
+	leader := peers.Leader(n.store)
+	if leader.Address == "" || leader.Address == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {
 		return status.Error(codes.Unavailable, "there is no leader")
 	}
-	conn, err := n.peers.Conn(addr)
+	conn, err := n.peers.Conn(leader)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}

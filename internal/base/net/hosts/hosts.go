@@ -38,7 +38,11 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // Await waits until the process has looked up the host of an address once, or until ctx ends. Call
 // it before a timeout begins whose end would mean that the host is down.
-func Await(ctx context.Context, address string) { system.await(ctx, address) }
+func Await(ctx context.Context, address string) {
+	if replacement.Load() == nil { // a replacement has its own names
+		system.await(ctx, address)
+	}
+}
 
 // Refresh waits for a current answer for the host of an address, and returns the lookup's error.
 func Refresh(ctx context.Context, address string) error { return system.refresh(ctx, address) }
