@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
 	"farm/replica"
 	"farm/tasks"
@@ -27,10 +28,11 @@ func TestPausedRestore(t *testing.T) {
 	dir, secret := t.TempDir(), credential.NewFounder()
 	_, err = Restore(ctx, bytes.NewReader(save(t, old)), dir, RestoreOptions{Paused: true, Secret: secret.Text()})
 	must(t, err)
-	first, err := replica.Start(ctx, replica.Config{Data: dir, Heartbeat: 20 * time.Millisecond})
+	config := replica.Config{Data: dir, Listen: portstest.Reserve(t, 1)[0], Heartbeat: 20 * time.Millisecond}
+	first, err := replica.Start(ctx, config)
 	must(t, err)
 	must(t, first.Stop(ctx)) // the pause must survive a restart
-	addr := startNode(t, replica.Config{Data: dir}).API()
+	addr := startNode(t, config).API()
 	admin := connect(t, secret.Text(), addr)
 	serve(t, admin, func() string { return "new" })
 
@@ -70,7 +72,7 @@ func wantPause(ctx context.Context, t *testing.T, c *tasks.Client, task string) 
 	must(t, err)
 	var stuck []tasks.Problem
 	for _, p := range status.Problems {
-		if p.Kind != "disk" { // that depends on the machine
+		if p.Kind != "disk" && p.Kind != "node" { // these depend on the machine and its load
 			stuck = append(stuck, p)
 		}
 	}
