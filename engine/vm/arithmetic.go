@@ -28,6 +28,16 @@ func isComparison(o token.Token) bool {
 	return false
 }
 
+func (f *funcCompiler) compileConcat(dst, left, right regs) {
+	i := instr{op: opConcat, a: dst.ptr * 8, b: left.ptr * 8, c: left.num * 8, d: right.ptr * 8, e: dst.num * 8}
+	if !fitsOperandX(right.num) {
+		f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) { concat(t, &i, right.num, pregs, nregs) })
+		return
+	}
+	i.x = uint16(right.num)
+	f.emit(i)
+}
+
 func (f *funcCompiler) compileBinOp(dst regs, o token.Token, x, y ssa.Value, t types.Type) {
 	if isComparison(o) {
 		f.compileCompare(dst.num, o, x, y)
@@ -36,11 +46,7 @@ func (f *funcCompiler) compileBinOp(dst regs, o token.Token, x, y ssa.Value, t t
 	b := x.Type().Underlying().(*types.Basic)
 	switch info := b.Info(); {
 	case info&types.IsString != 0:
-		left, right := f.operand(x), f.operand(y)
-		f.emit(instr{op: opConcat, a: dst.ptr * 8, b: left.ptr * 8, c: left.num * 8, d: right.ptr * 8, e: dst.num * 8, x: uint16(right.num)})
-		if right.num >= 1<<16 {
-			f.fail("the function has too many variables for the vm engine; split it into smaller functions")
-		}
+		f.compileConcat(dst, f.operand(x), f.operand(y))
 	case info&types.IsComplex != 0:
 		f.compileComplex(dst, o, x, y, b)
 	case b.Kind() == types.Float32:
@@ -249,7 +255,7 @@ func (f *funcCompiler) compileEqual(dst int32, o token.Token, x, y ssa.Value) {
 	if isNil(x) {
 		x, y = y, x
 	}
-	xt, yt := f.machine.typeOf(x.Type()), f.machine.typeOf(y.Type())
+	xt, yt := f.typeOf(x.Type()), f.typeOf(y.Type())
 	switch x.Type().Underlying().(type) {
 	case *types.Struct, *types.Array:
 		f.compileEqualValues(dst, neg, f.operand(x), f.operand(y), xt)
@@ -343,7 +349,7 @@ func (f *funcCompiler) compileConvert(dst regs, x ssa.Value, to types.Type) {
 		})
 	default:
 		if a, ok := to.Underlying().(*types.Array); ok {
-			f.compileSliceToArray(dst, x, f.machine.typeOf(to), a.Len())
+			f.compileSliceToArray(dst, x, f.typeOf(to), a.Len())
 			return
 		}
 		f.emitMove(dst, f.operand(x), f.shapeOf(x).size)

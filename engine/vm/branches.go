@@ -126,9 +126,9 @@ func (f *funcCompiler) emitBranch(i instr) int {
 		f.removeInstr(at)
 		return f.emit(instr{op: o, b: prev.a, c: prev.c, d: i.c, e: prev.b})
 	}
-	if o, ok := normJumps[i.op]; ok && alone && prev.op == opMulMulAddF {
+	if o, ok := normJumps[i.op]; ok && alone && prev.op == opMulMulAddF && fitsOperandX(i.c/8) {
 		f.removeInstr(at)
-		return f.emit(instr{op: o, x: f.uint16Register(i.c / 8), b: prev.b, c: prev.c, d: prev.d, e: prev.e})
+		return f.emit(instr{op: o, x: uint16(i.c / 8), b: prev.b, c: prev.c, d: prev.d, e: prev.e})
 	}
 	return f.emit(i)
 }

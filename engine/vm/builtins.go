@@ -25,6 +25,7 @@ func (f *funcCompiler) compileBuiltinCall(b *ssa.Builtin, x *ssa.CallCommon, dst
 		f.copyInto(out.plus(at), a)
 		at = at.plus(f.shapeOf(a).size)
 	}
+	f.code.callSize = f.code.callSize.atLeast(at)
 	c := f.builtinCode(b, x)
 	f.compileDeferOrGo(mode, stack, out, at, func(*thread, rtype.Pointer, rtype.Pointer) (target, regs) { return target{code: c}, regs{} })
 }
@@ -39,7 +40,7 @@ func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode 
 	}
 	c := &funcCode{machine: f.machine, fn: f.fn, name: b.Name(), recoverIndex: -1}
 	frame := regs{16, 16}
-	p := newPlan(f.fn)
+	p := newPlan(f.fn, f.mode)
 	for {
 		g := newFuncCompiler(c, frame, p)
 		g.block = f.fn.Blocks[0]
@@ -56,6 +57,7 @@ func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode 
 		need := regs{g.nextFree.ptr + g.tempMax.ptr, g.nextFree.num + g.tempMax.num}
 		if need.ptr <= frame.ptr && need.num <= frame.num {
 			g.finish()
+			c.fallback.Store(&fallback{code: c, charge: c.frameSize}) // c.fn is not its source
 			c.ready.Store(true)
 			return c
 		}

@@ -264,6 +264,7 @@ type funcCode struct {
 	start        rtype.Pointer // address of the first instruction
 	base         uint64        // start as a number
 	frameSize    regs          // registers of one frame; the frame of a callee begins after them
+	callSize     regs          // registers after the frame for the arguments and results of its calls
 	needPtrs     int           // pointer registers that must exist when the function is called
 	needNums     int
 	argSize      regs // registers of the parameters, without the receiver of a method
@@ -273,6 +274,8 @@ type funcCode struct {
 	recoverIndex int  // index of the instruction that continues after a recovered panic, or -1
 	isWrapper    bool // whether package ssa made the function only to call another one
 	isAdapter    bool // whether this native function only calls another function, which may be a VM function
+
+	fallback atomic.Pointer[fallback] // nil until a stack with this function reaches its limit
 
 	// Operands that do not fit into an instruction, which contains their indexes.
 	nums        []uint64

@@ -113,9 +113,7 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 		at = at.plus(f.shapeOf(recv).size)
 	}
 	results := f.sizeOf(x.Signature().Results())
-	if max(at.ptr, at.num, results.ptr, results.num) > maxCallRegisters-maxValueRegisters {
-		f.fail("the arguments or results of a call need more than %d machine words; pass a pointer or a slice", maxCallRegisters-maxValueRegisters)
-	}
+	f.code.callSize = f.code.callSize.atLeast(at).atLeast(results)
 	i := instr{a: out.ptr, b: out.num}
 	switch {
 	case static:
@@ -132,7 +130,7 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 		f.code.callees = append(f.code.callees, c)
 		f.emit(i)
 	case x.IsInvoke():
-		s := &invokeSite{iface: f.machine.typeOf(x.Value.Type()), name: x.Method.Name(), sig: x.Method.Signature(), argSize: argSize}
+		s := &invokeSite{iface: f.typeOf(x.Value.Type()), name: x.Method.Name(), sig: x.Method.Signature(), argSize: argSize}
 		if mode != callPlain {
 			f.compileDeferOrGo(mode, stack, out, at, func(t *thread, pregs, nregs rtype.Pointer) (target, regs) {
 				callee, recv := t.methodTarget(s, rtype.Add(pregs, int(iface.ptr)*8), rtype.Add(pregs, int(out.ptr)*8), rtype.Add(nregs, int(out.num)*8))
@@ -144,7 +142,7 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 		f.code.invokeSites = append(f.code.invokeSites, s)
 		f.emit(i)
 	default:
-		ft := f.machine.typeOf(x.Value.Type())
+		ft := f.typeOf(x.Value.Type())
 		if mode != callPlain {
 			f.compileDeferOrGo(mode, stack, out, at, func(t *thread, pregs, _ rtype.Pointer) (target, regs) {
 				p := *rtype.At[rtype.Pointer](pregs, funcReg.ptr*8)
@@ -207,10 +205,11 @@ func (f *funcCompiler) compileDeferOrGo(mode callMode, stack ssa.Value, out, arg
 	if stack != nil {
 		list = f.operand(stack)
 	}
+	caller := f.code
 	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
 		callee, recv := find(t, pregs, nregs)
 		size := args.plus(recv)
-		d := &deferred{target: callee}
+		d := &deferred{target: callee, callSize: caller.callSize}
 		d.target.code.compiled()
 		if size.ptr > 0 {
 			d.ptrs = append(d.ptrs, rtype.Slice[rtype.Pointer](rtype.Add(pregs, int(out.ptr)*8), int(size.ptr))...)
@@ -241,8 +240,7 @@ func (m *Machine) startGoroutine(r *run, d *deferred) {
 				t.goroutinePanicked(r)
 			}
 		}()
-		copy(t.ptrs, d.ptrs)
-		copy(t.nums, d.nums)
+		t.placeArguments(d)
 		t.call(d.target)
 	}()
 }
@@ -350,7 +348,7 @@ func nativeReceiverShape(rt reflect.Type) *shape {
 		s.runtimeType = t
 		return s
 	}
-	return &shape{boxed: true, size: regs{1, 0}, runtimeType: t}
+	return boxedShape(t)
 }
 
 // callNative calls a native function whose arguments begin at pointer register p and number

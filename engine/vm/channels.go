@@ -19,8 +19,8 @@ type chanType struct {
 
 func (f *funcCompiler) chanType(t types.Type) *chanType {
 	c := t.Underlying().(*types.Chan)
-	both := f.machine.typeOf(types.NewChan(types.SendRecv, c.Elem()))
-	return &chanType{both.runtimeType, f.machine.typeOf(c.Elem()), types.TypeString(c.Elem(), nil) == "time.Time"}
+	both := f.typeOf(types.NewChan(types.SendRecv, c.Elem()))
+	return &chanType{both.runtimeType, f.typeOf(c.Elem()), types.TypeString(c.Elem(), nil) == "time.Time"}
 }
 
 // valueAt returns the channel in the pointer register that is off bytes after pregs.

@@ -42,9 +42,19 @@ type funcCompiler struct {
 	typeIndexes        map[*vmType]int32
 }
 
+// compileMode selects the optimisations of a compilation. stack.go explains why there are three.
+type compileMode uint8
+
+const (
+	modeFast    compileMode = iota // all optimisations
+	modeCompact                    // no inlining, nor anything else that buys speed with registers
+	modePlain                      // no optimiser, and all arrays are boxed; other modes cannot call such code
+)
+
 // plan contains the decisions that are made once, before any instruction is emitted. All attempts
 // to compile the function share them.
 type plan struct {
+	mode        compileMode
 	order       *blockOrder
 	fused       map[ssa.Instruction]bool // instructions that are emitted as a part of another instruction
 	fusedFloats map[ssa.Value]fusedFloat
@@ -61,17 +71,21 @@ type plan struct {
 	spareRegisters int32
 }
 
-func newPlan(fn *ssa.Function) *plan {
+func newPlan(fn *ssa.Function, mode compileMode) *plan {
 	return &plan{
+		mode:  mode,
 		order: orderBlocks(fn), fused: map[ssa.Instruction]bool{}, fusedFloats: map[ssa.Value]fusedFloat{}, groups: map[ssa.Value]*regGroup{},
 		callRegs: map[ssa.Value]regs{}, resultRegs: map[ssa.Value]regs{}, frameless: map[*ssa.Call]func(*funcCompiler){},
+		reserved: map[ssa.Value]bool{},
 	}
 }
 
 // makePlan fills in the plan.
 func (f *funcCompiler) makePlan() {
-	f.optimizes = mayOptimize(f.fn, f.order)
-	f.ownsConstants = f.optimizes && isSmall(f.fn) && !mayRecurse(f.fn)
+	f.optimizes = f.mode != modePlain && mayOptimize(f.fn, f.order)
+	if f.optimizes && f.mode == modeFast && !mayRecurse(f.fn) {
+		f.spareRegisters, f.ownsConstants = maxExtraRegisters, isSmall(f.fn)
+	}
 	for _, b := range f.fn.Blocks {
 		f.markFused(b)
 	}
@@ -89,14 +103,23 @@ type pendingJump struct {
 func compileFunc(c *funcCode) {
 	c.machine.types.recordLocalTypes(c.fn)
 	orderOperands(c.fn)
+	generate(c, modeFast)
+}
+
+// generate emits the instructions of a function whose ssa form compileFunc has prepared.
+func generate(c *funcCode, mode compileMode) {
 	c.paramSize, c.argSize, c.recvShape, c.resultSize = regs{}, regs{}, nil, regs{}
 	frame := regs{}
-	p := newPlan(c.fn)
+	p := newPlan(c.fn, max(mode, c.machine.leastMode))
 	newFuncCompiler(c, frame, p).makePlan()
 	for {
 		f := newFuncCompiler(c, frame, p)
 		f.compileBlocks()
 		need := regs{f.nextFree.ptr + f.tempMax.ptr, f.nextFree.num + f.tempMax.num}
+		if len(p.reserved) > 0 && !fitsOperandX(need.num) { // an inlined instruction could not name its register
+			generate(c, modeCompact)
+			return
+		}
 		if need.ptr <= frame.ptr && need.num <= frame.num {
 			f.finish()
 			return
@@ -107,7 +130,7 @@ func compileFunc(c *funcCode) {
 
 func newFuncCompiler(c *funcCode, frame regs, p *plan) *funcCompiler {
 	c.instrs, c.origins, c.nums, c.ptrs, c.types, c.callees, c.invokeSites, c.goFuncs = nil, nil, nil, nil, nil, nil, nil, nil
-	c.numerics = nil
+	c.numerics, c.callSize = nil, regs{}
 	return &funcCompiler{
 		machine: c.machine, code: c, fn: c.fn, frameSize: frame, valueRegs: map[ssa.Value]regs{}, blockStarts: make([]int, len(c.fn.Blocks)),
 		plan: p, groupRegs: map[*regGroup]regs{}, constRegs: map[any]regs{}, numIndexes: map[uint64]int32{}, typeIndexes: map[*vmType]int32{},
@@ -194,7 +217,7 @@ func (f *funcCompiler) emitRecovery() {
 	res := f.fn.Signature.Results()
 	at := regs{}
 	for v := range res.Variables() {
-		s := f.machine.typeOf(v.Type()).shape
+		s := f.typeOf(v.Type()).shape
 		f.emitZero(at, s)
 		at = at.plus(s.size)
 	}
@@ -228,7 +251,8 @@ func (f *funcCompiler) finish() {
 	}
 	c.start = rtype.SliceData(c.instrs)
 	c.base = rtype.Address(c.start)
-	c.needPtrs, c.needNums = int(c.frameSize.ptr)+maxCallRegisters, int(c.frameSize.num)+maxCallRegisters
+	c.callSize = c.callSize.plus(regs{maxValueRegisters, maxValueRegisters}) // for the receiver in an interface
+	c.needPtrs, c.needNums = int(c.frameSize.ptr+c.callSize.ptr), int(c.frameSize.num+c.callSize.num)
 }
 
 // flagLocalTarget in operand x of a jump marks a target that is an instruction index, not a block.
@@ -239,12 +263,16 @@ const flagLocalTarget = 1 << 15
 // removes it.
 const flagSingleUse = 1 << 14
 
+// fitsOperandX reports whether operand x can hold the number of a register or type. It has only 16
+// bits, of which jumps need two for flags. Greater numbers need another instruction.
+func fitsOperandX(n int32) bool { return n < flagSingleUse }
+
 // assignSignature assigns registers to the parameters, captured variables and results.
 func (f *funcCompiler) assignSignature() {
 	c, params := f.code, f.fn.Params
 	at := regs{}
 	place := func(v ssa.Value) *shape {
-		s := f.machine.typeOf(v.Type()).shape
+		s := f.typeOf(v.Type()).shape
 		f.valueRegs[v] = at
 		if g := f.groups[v]; g != nil {
 			f.groupRegs[g] = at
@@ -270,12 +298,9 @@ func (f *funcCompiler) assignSignature() {
 	f.nextFree = at
 	c.resultSize = regs{}
 	for v := range f.fn.Signature.Results().Variables() {
-		c.resultSize = c.resultSize.plus(f.machine.typeOf(v.Type()).size)
+		c.resultSize = c.resultSize.plus(f.typeOf(v.Type()).size)
 	}
-	if max(c.resultSize.ptr, c.resultSize.num, at.ptr, at.num) > maxCallRegisters {
-		f.fail("the parameters or results need more than %d machine words; pass a pointer or a slice", maxCallRegisters)
-	}
-	f.nextFree.ptr, f.nextFree.num = max(f.nextFree.ptr, c.resultSize.ptr), max(f.nextFree.num, c.resultSize.num)
+	f.nextFree = f.nextFree.atLeast(c.resultSize)
 }
 
 func (f *funcCompiler) emit(i instr) int {
@@ -350,10 +375,19 @@ func (f *funcCompiler) sizeOf(t types.Type) regs {
 		}
 		return r
 	}
-	return f.machine.typeOf(t).size
+	return f.typeOf(t).size
 }
 
-func (f *funcCompiler) shapeOf(v ssa.Value) *shape { return f.machine.typeOf(v.Type()).shape }
+// typeOf is Machine.typeOf with the shapes of the present mode.
+func (f *funcCompiler) typeOf(t types.Type) *vmType {
+	x := f.machine.typeOf(t)
+	if f.mode == modePlain && x.plain != nil {
+		return x.plain
+	}
+	return x
+}
+
+func (f *funcCompiler) shapeOf(v ssa.Value) *shape { return f.typeOf(v.Type()).shape }
 
 // temporary returns registers that are free until the end of the current ssa instruction.
 func (f *funcCompiler) temporary(size regs) regs {
@@ -451,7 +485,7 @@ func (f *funcCompiler) fieldInRegisters(x *ssa.Field) (regs, bool) {
 	r := f.operand(x.X)
 	u := x.X.Type().Underlying().(*types.Struct)
 	for i := range x.Field {
-		r = r.plus(f.machine.typeOf(u.Field(i).Type()).size)
+		r = r.plus(f.typeOf(u.Field(i).Type()).size)
 	}
 	return r, true
 }
@@ -467,7 +501,7 @@ func (f *funcCompiler) constKeyOf(v ssa.Value) any {
 	if !ok {
 		return v
 	}
-	key := constKey{typ: f.machine.typeOf(c.Type())}
+	key := constKey{typ: f.typeOf(c.Type())}
 	if c.Value != nil {
 		key.value = c.Value.ExactString()
 	}

@@ -15,7 +15,7 @@ import (
 func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	switch x := in.(type) {
 	case *ssa.Alloc:
-		f.emit(instr{op: opNew, a: f.resultOf(x).ptr * 8, b: f.typeIndex(f.machine.typeOf(deref(x.Type())))})
+		f.emit(instr{op: opNew, a: f.resultOf(x).ptr * 8, b: f.typeIndex(f.typeOf(deref(x.Type())))})
 	case *ssa.Store:
 		f.compileStore(x)
 	case *ssa.UnOp:
@@ -35,9 +35,9 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	case *ssa.RunDefers:
 		f.emit(instr{op: opRunDefers})
 	case *ssa.ChangeInterface:
-		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.machine.typeOf(x.X.Type()), f.machine.typeOf(x.Type()))
+		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.typeOf(x.X.Type()), f.typeOf(x.Type()))
 	case *ssa.ChangeType: // see changesItab
-		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.machine.typeOf(x.X.Type()), f.machine.typeOf(x.Type()))
+		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.typeOf(x.X.Type()), f.typeOf(x.Type()))
 	case *ssa.Convert:
 		f.compileConvert(f.resultOf(x), x.X, x.Type())
 	case *ssa.MultiConvert:
@@ -45,7 +45,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	case *ssa.SliceToArrayPointer:
 		f.compileSliceToArrayPointer(f.resultOf(x), x.X, deref(x.Type()).Underlying().(*types.Array).Len())
 	case *ssa.MakeInterface:
-		f.compileMakeInterface(f.resultOf(x), x.X, f.machine.typeOf(x.Type()))
+		f.compileMakeInterface(f.resultOf(x), x.X, f.typeOf(x.Type()))
 	case *ssa.MakeClosure:
 		f.compileMakeClosure(x)
 	case *ssa.MakeMap:
@@ -61,7 +61,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 		f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: base * 8, c: off + f.fieldOffset(x)})
 	case *ssa.Field: // field of a boxed struct
 		off := fieldOffsets(x.X.Type().Underlying().(*types.Struct))[x.Field]
-		f.emitLoad(f.resultOf(x), f.operand(x.X).ptr, int32(off), f.machine.typeOf(x.Type()))
+		f.emitLoad(f.resultOf(x), f.operand(x.X).ptr, int32(off), f.typeOf(x.Type()))
 	case *ssa.IndexAddr:
 		f.compileIndexAddr(x)
 	case *ssa.Index:
@@ -143,7 +143,7 @@ func (f *funcCompiler) compileReturn(x *ssa.Return) {
 }
 
 func (f *funcCompiler) compileStore(x *ssa.Store) {
-	t := f.machine.typeOf(x.Val.Type())
+	t := f.typeOf(x.Val.Type())
 	if i, ok := x.Addr.(*ssa.IndexAddr); ok && f.fused[i] {
 		s, n := f.operand(i.X), f.operand(i.Index)
 		o := opIndexStore64
@@ -164,7 +164,7 @@ func (f *funcCompiler) compileUnOp(x *ssa.UnOp) {
 	dst := f.resultOf(x)
 	switch x.Op {
 	case token.MUL:
-		t := f.machine.typeOf(x.Type())
+		t := f.typeOf(x.Type())
 		if i, ok := x.X.(*ssa.IndexAddr); ok && f.fused[i] {
 			f.compileIndexLoad(dst, i, t.scalars[0].kind)
 			return
@@ -300,7 +300,7 @@ func (f *funcCompiler) compileIndex(x *ssa.Index) {
 		f.emit(instr{op: opRegisterLoad, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.num * 8, c: n.num * 8, d: int32(a.Len())})
 		return
 	}
-	t := f.machine.typeOf(a.Elem())
+	t := f.typeOf(a.Elem())
 	base := f.temporary(regs{1, 0}).ptr
 	from := v.ptr
 	if !f.shapeOf(x.X).boxed { // the array has no elements, or elements of size 0

@@ -30,6 +30,7 @@
 // # Files
 //
 //   - machine.go, run.go and thread.go: the machine, its runs and their goroutines
+//   - stack.go: the growth of a goroutine's stack, and its limit
 //   - importer.go and incremental.go: type checking and loading of programs
 //   - types.go, shape.go, localtypes.go and unexportedtypes.go: types and the shape of their values
 //   - compile.go, compileinstr.go and the files named after kinds of instructions (arithmetic.go,

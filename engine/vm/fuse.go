@@ -47,7 +47,7 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 				f.fused[in] = true
 			}
 		case *ssa.Field:
-			if !f.machine.typeOf(x.X.Type()).boxed {
+			if !f.typeOf(x.X.Type()).boxed {
 				f.fused[in] = true
 			}
 		}
@@ -140,7 +140,7 @@ func (f *funcCompiler) canFuseIndex(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) 
 	if _, ok := x.X.Type().Underlying().(*types.Slice); !ok || len(*x.Referrers()) != 1 || i+1 >= len(b.Instrs) || (*x.Referrers())[0] != b.Instrs[i+1] {
 		return false
 	}
-	t := f.machine.typeOf(deref(x.Type()))
+	t := f.typeOf(deref(x.Type()))
 	if t.boxed || len(t.scalars) != 1 || t.scalars[0].offset != 0 {
 		return false
 	}
@@ -166,7 +166,7 @@ func (f *funcCompiler) fuseRow(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) {
 	}
 	at, ok := row.X.(*ssa.IndexAddr)
 	load, isLoad := b.Instrs[i+1].(*ssa.UnOp)
-	if ok && isLoad && f.fused[at] && f.machine.typeOf(load.Type()).scalars[0].kind == scalar64 {
+	if ok && isLoad && f.fused[at] && f.typeOf(load.Type()).scalars[0].kind == scalar64 {
 		f.fused[row] = true
 	}
 }

@@ -98,7 +98,13 @@ func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Valu
 	case left != nil && left.Op == token.SUB:
 		m, k := f.fusedOperand(left.X), f.fusedOperand(left.Y)
 		i.b, i.c, i.d, i.e = n(m.X), n(m.Y), n(k.X), n(k.Y)
-		i.op, i.x = opMulMulSubAddF, f.uint16Register(f.operand(y).num)
+		summand := f.operand(y).num
+		i.op, i.x = opMulMulSubAddF, uint16(summand)
+		if !fitsOperandX(summand) {
+			i.op, i.x, i.a = opMulMulSubF, 0, f.temporary(regs{0, 1}).num*8
+			f.emit(i)
+			i = instr{op: opAddF, a: dst * 8, b: i.a, c: summand * 8}
+		}
 	case o == token.MUL:
 		i.op, i.b, i.c, i.d = opMul3F, n(left.X), n(left.Y), n(y)
 	case o == token.SUB && left != nil:
@@ -117,12 +123,4 @@ func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Valu
 	}
 	f.emit(i)
 	return true
-}
-
-// uint16Register converts the number of a number register to operand x of an instruction.
-func (f *funcCompiler) uint16Register(n int32) uint16 {
-	if n >= flagLocalTarget/2 {
-		f.fail("the function has too many variables for the vm engine; split it into smaller functions")
-	}
-	return uint16(n)
 }

@@ -15,15 +15,8 @@ const (
 	maxSearchedFuncs  = 200  // functions in which mayRecurse looks for a call
 )
 
-// reserve reports whether the frame may grow for an inlined call or a local variable. The frame of
-// a recursive function must not grow, because the stack would overflow at a smaller depth.
+// reserve reports whether the frame may grow for an inlined call or a local variable.
 func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
-	if f.reserved == nil {
-		f.reserved = map[ssa.Value]bool{}
-		if !mayRecurse(f.fn) {
-			f.spareRegisters = maxExtraRegisters
-		}
-	}
 	if need := size.ptr + size.num; !f.reserved[v] && need <= f.spareRegisters {
 		f.reserved[v] = true
 		f.spareRegisters -= need
@@ -31,8 +24,9 @@ func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
 	return f.reserved[v]
 }
 
-// mayRecurse reports whether fn leads to a call that could be a call of fn. The answer is an
-// estimate, which only affects the speed and the size of the frame.
+// mayRecurse reports whether fn leads to a call that could be a call of fn. Such a function keeps
+// its small frame, so that a deep recursion stays fast. The answer is an estimate, which misses
+// callbacks, so no limit depends on it.
 func mayRecurse(fn *ssa.Function) bool {
 	reached := []*ssa.Function{fn}
 	for i := 0; i < len(reached); i++ {
@@ -90,14 +84,16 @@ func isSmall(fn *ssa.Function) bool {
 // planCall decides whether a call needs no frame, because it is inlined or has an operation.
 func (f *funcCompiler) planCall(x *ssa.Call) {
 	fn, ok := x.Call.Value.(*ssa.Function)
-	if !ok {
+	if !ok || f.mode != modeFast {
 		return
 	}
 	if call, ok := f.machine.numericCallOf(fn); ok {
 		f.frameless[x] = func(f *funcCompiler) { f.compileNumericCall(x, call) }
 		return
 	}
-	if !f.optimizes || !isSmall(fn) {
+	// Only a function that leads to few others has spare registers. That bounds the depth of the
+	// following compilation, which compiles the callee's callees in turn.
+	if f.spareRegisters == 0 || !isSmall(fn) {
 		return
 	}
 	callee := f.machine.codeOf(fn)
@@ -156,7 +152,7 @@ func (f *funcCompiler) relocated(i instr, callee *funcCode, frame regs) instr {
 		switch r := i.reg(k); {
 		case letter == '-':
 		case k == operandX:
-			i.x = f.uint16Register(int32(i.x) + frame.num)
+			i.x += uint16(frame.num) // generate checks that it fits
 		case r.isPtr():
 			i.setReg(k, r.plus(frame.ptr))
 		default:

@@ -11,7 +11,7 @@ import (
 
 // compileMakeInterface emits the conversion of a value to an interface type.
 func (f *funcCompiler) compileMakeInterface(dst regs, x ssa.Value, to *vmType) {
-	t := f.machine.typeOf(x.Type())
+	t := f.typeOf(x.Type())
 	tab, ok := to.itabFor(t.runtimeType)
 	if !ok {
 		f.fail("%s does not implement %s", t.goType, to.goType)
@@ -99,7 +99,7 @@ func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 }
 
 func (f *funcCompiler) compileTypeAssert(x *ssa.TypeAssert) {
-	from, to := f.machine.typeOf(x.X.Type()), f.machine.typeOf(x.AssertedType)
+	from, to := f.typeOf(x.X.Type()), f.typeOf(x.AssertedType)
 	dst, v := f.resultOf(x), f.operand(x.X)
 	if _, ok := x.AssertedType.Underlying().(*types.Interface); ok {
 		f.compileAssertInterface(dst, v, from, to, x.CommaOk)

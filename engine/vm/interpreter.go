@@ -891,7 +891,7 @@ next:
 		case opConcat:
 			t.pc = rtype.Address(ip)
 			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			concat(t, i, pregs, nregs)
+			concat(t, i, int32(i.x), pregs, nregs)
 			goto afterGoCall
 		case opIsType:
 			ty := *rtype.At[rtype.Pointer](pregs, i.b)
@@ -923,10 +923,10 @@ enterCallee: // call callee, whose arguments are in place
 		i := rtype.As[instr](ip)
 		f := &t.frames[t.top]
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
-		if p+callee.needPtrs > len(t.ptrs) || n+callee.needNums > len(t.nums) || t.top+2 > len(t.frames) {
+		if !t.hasRoom(callee, p, n) {
 			t.pc = rtype.Address(ip)
-			t.ensureRegisters(callee, p, n)
-			goto reload
+			t.pushCallee(target{code: callee}, p, n)
+			goto enterFrame
 		}
 		f.pc = int(rtype.Address(ip)-c.base) + instrSize
 		pan := f.deferPanic
@@ -1040,8 +1040,9 @@ func loadBoxed(c *funcCode, i *instr, pregs rtype.Pointer) {
 	*rtype.At[rtype.Pointer](pregs, i.a) = box
 }
 
-func concat(t *thread, i *instr, pregs, nregs rtype.Pointer) {
-	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, int32(i.x)*8)
+// concat executes opConcat. Number register rightLen has the length of the second string.
+func concat(t *thread, i *instr, rightLen int32, pregs, nregs rtype.Pointer) {
+	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, rightLen*8)
 	if int64(len(a))+int64(len(b)) > t.machine.limits.Memory {
 		panic(&ResourceError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
 	}
@@ -1065,13 +1066,19 @@ func (t *thread) callDynamic(c *funcCode, i *instr, pregs, nregs rtype.Pointer) 
 		t.callNative(callee, p, n)
 		return false
 	}
-	f.pc = int(t.pc-c.base) + instrSize
-	pan := f.deferPanic
+	t.pushCallee(callee, p, n)
+	return true
+}
+
+// pushCallee adds the frame for the call instruction at t.pc.
+func (t *thread) pushCallee(callee target, p, n int) {
+	f := &t.frames[t.top]
+	f.pc = int(t.pc-f.code.base) + instrSize
+	pan, inWrapper := f.deferPanic, f.code.isWrapper
 	g := t.push(callee, p, n)
-	if pan != nil && c.isWrapper {
+	if pan != nil && inWrapper {
 		g.deferPanic, g.flags = pan, flagMustClear
 	}
-	return true
 }
 
 // Results of startNextDefer.
@@ -1089,10 +1096,7 @@ func (t *thread) startNextDefer(c *funcCode) int {
 		return noDefer
 	}
 	f.pc = int(t.pc - c.base) // the same instruction runs the next deferred call
-	p, n := t.frameEnd()
-	t.ensureRegisters(c, p, n)
-	copy(t.ptrs[p:], d.ptrs)
-	copy(t.nums[n:], d.nums)
+	p, n := t.placeArguments(d)
 	if d.target.code.native != nil {
 		t.callNative(d.target, p, n)
 		return nativeDeferDone

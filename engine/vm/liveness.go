@@ -195,7 +195,7 @@ func (f *funcCompiler) readsBeforeWriting(v ssa.Value) bool {
 	case *ssa.BinOp:
 		return isScalarOp(x) || isStringValue(x)
 	case *ssa.UnOp:
-		t := f.machine.typeOf(x.Type())
+		t := f.typeOf(x.Type())
 		return x.Op == token.MUL && !t.boxed && len(t.scalars) == 1
 	case *ssa.Call:
 		b, ok := x.Call.Value.(*ssa.Builtin)

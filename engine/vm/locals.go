@@ -39,7 +39,7 @@ func (f *funcCompiler) reserveLocal(x *ssa.Alloc) *local {
 
 // flatten appends all scalars of a value to s, even if the value is boxed.
 func (f *funcCompiler) flatten(s *shape, t types.Type, offset int32) {
-	if x := f.machine.typeOf(t); !x.boxed {
+	if x := f.typeOf(t); !x.boxed {
 		s.appendField(x.shape, offset)
 		return
 	}

@@ -29,7 +29,7 @@ type Symbols interface {
 // MachineLimits bounds the resources of a program. A zero field selects the default.
 type MachineLimits struct {
 	Frames    int   // greatest depth of calls in one goroutine
-	Registers int   // greatest number of registers of each kind in one goroutine
+	Registers int   // greatest number of registers of each kind in one goroutine, if nothing were optimised
 	Callbacks int   // greatest number of calls from native code into the VM that run at once, in all goroutines
 	Memory    int64 // greatest size of one allocation, in bytes
 }
@@ -67,7 +67,8 @@ type Machine struct {
 	prog    *ssa.Program
 	types   typeTable
 
-	compileMu sync.Mutex // the compiler reorders the ssa form of a function, and reads other functions
+	compileMu sync.Mutex  // the compiler reorders the ssa form of a function, and reads other functions
+	leastMode compileMode // tests turn optimisations off with it
 
 	mu        sync.Mutex
 	funcCodes map[*ssa.Function]*funcCode

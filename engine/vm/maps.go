@@ -30,7 +30,7 @@ const (
 
 func (f *funcCompiler) mapType(t types.Type) *mapType {
 	m := t.Underlying().(*types.Map)
-	mt := &mapType{runtimeType: f.machine.typeOf(t).runtimeType, key: f.machine.typeOf(m.Key()), elem: f.machine.typeOf(m.Elem())}
+	mt := &mapType{runtimeType: f.typeOf(t).runtimeType, key: f.typeOf(m.Key()), elem: f.typeOf(m.Elem())}
 	b, ok := m.Key().Underlying().(*types.Basic)
 	switch {
 	case !ok || sizes.Sizeof(m.Elem()) > rtype.MaxInlineMapElem:
@@ -252,7 +252,7 @@ func (f *funcCompiler) compileClear(x ssa.Value) {
 		})
 		return
 	}
-	t := f.machine.typeOf(x.Type())
+	t := f.typeOf(x.Type())
 	f.emitGoFunc(func(th *thread, pregs, nregs rtype.Pointer) {
 		valueFromRegs(t.reflectType, t.shape, pregs, nregs, v).Clear()
 	})
@@ -307,7 +307,7 @@ func (f *funcCompiler) compileNext(x *ssa.Next) {
 		if b, ok := tuple.At(i).Type().(*types.Basic); ok && b.Kind() == types.Invalid {
 			return nil
 		}
-		return f.machine.typeOf(tuple.At(i).Type())
+		return f.typeOf(tuple.At(i).Type())
 	}
 	key, val := used(1), used(2)
 	kAt := dst.plus(regs{0, 1})

@@ -241,6 +241,7 @@ func (m *Machine) callFromGo(callee target, sig *types.Signature, in []reflect.V
 	defer m.callbacks.Add(-1)
 	t := m.threads.Get().(*thread)
 	t.isCallback, t.run, t.callbackPanic = true, r, m.callbackPanics.take()
+	t.ensureRegisters(int(callee.code.paramSize.ptr)+1, int(callee.code.paramSize.num)+1) // an empty last argument has an address too
 	at := regs{}
 	put := func(s *shape, mem rtype.Pointer) {
 		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))

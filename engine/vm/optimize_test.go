@@ -141,17 +141,6 @@ func main() { f(V{}) }`, vm.MachineLimits{}, &out)
 	}
 }
 
-func TestRecursionKeepsItsDepth(t *testing.T) {
-	const src = `package main
-func mix(n int) int { var a [24]int; a[n%24] = n; return a[3] }
-func even(n int) int { if n == 0 { return 0 }; return odd(n-1) + mix(n) }
-func odd(n int) int { return even(n-1) + mix(n) }
-func main() { even(1000) }`
-	if err := run(t.Context(), t, src, vm.MachineLimits{Registers: 16_000}, &output{}); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestNumericLoopsDoNotAllocate(t *testing.T) {
 	const src = `package main
 import ("math"; "math/bits"; "math/rand"; v2 "math/rand/v2")

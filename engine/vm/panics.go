@@ -87,10 +87,7 @@ func (t *thread) unwind(base int) {
 // startPanicDefer prepares a deferred call for a panic. It pushes a frame and returns true for a VM
 // function. It calls a native function immediately and returns false.
 func (t *thread) startPanicDefer(d *deferred, p *panicking) bool {
-	firstPtr, firstNum := t.frameEnd()
-	t.ensureRegisters(t.frames[t.top].code, firstPtr, firstNum)
-	copy(t.ptrs[firstPtr:], d.ptrs)
-	copy(t.nums[firstNum:], d.nums)
+	firstPtr, firstNum := t.placeArguments(d)
 	if d.target.code.native == nil {
 		f := t.push(d.target, firstPtr, firstNum)
 		f.deferPanic, f.flags = p, flagUnwinding|flagMustClear

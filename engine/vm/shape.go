@@ -51,6 +51,8 @@ type regs struct{ ptr, num int32 }
 
 func (l regs) plus(m regs) regs { return regs{l.ptr + m.ptr, l.num + m.num} }
 
+func (l regs) atLeast(m regs) regs { return regs{max(l.ptr, m.ptr), max(l.num, m.num)} }
+
 // maxValueRegisters is the greatest number of registers that one value can occupy. Larger values
 // are boxed: a pointer register holds the address of a copy in memory that nobody changes.
 const maxValueRegisters = 8
@@ -64,6 +66,7 @@ type shape struct {
 	scalars     []scalar
 	size        regs // number of registers
 	boxed       bool
+	hasArray    bool // the registers contain the elements of an array
 	runtimeType rtype.Type
 }
 
@@ -75,6 +78,7 @@ func (s *shape) appendField(x *shape, off int32) regs {
 		s.scalars = append(s.scalars, scalar{p.kind, p.offset + off, at.plus(p.regs)})
 	}
 	s.size = s.size.plus(x.size)
+	s.hasArray = s.hasArray || x.hasArray
 	return at
 }
 
@@ -88,6 +92,8 @@ func (s *shape) isWords() bool {
 	}
 	return len(s.scalars) > 0
 }
+
+func boxedShape(t rtype.Type) *shape { return &shape{boxed: true, size: regs{1, 0}, runtimeType: t} }
 
 func scalarShape(k scalarKind) *shape {
 	p, n := k.registers()

@@ -9,7 +9,7 @@ import (
 )
 
 func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
-	elem := f.machine.typeOf(x.Type().Underlying().(*types.Slice).Elem())
+	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
 	dst, n, c := f.resultOf(x), f.operand(x.Len).num*8, f.operand(x.Cap).num*8
 	size := uint64(max(sizes.Sizeof(elem.goType), 1))
 	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
@@ -165,11 +165,11 @@ func (f *funcCompiler) compileSliceToArray(dst regs, x ssa.Value, to *vmType, n 
 
 // compileAppend emits append(x, y...), where y is a slice or a string.
 func (f *funcCompiler) compileAppend(dst regs, x, y ssa.Value) {
-	elem := f.machine.typeOf(x.Type().Underlying().(*types.Slice).Elem())
+	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
 	if v, _ := singleAppend(&ssa.CallCommon{Args: []ssa.Value{x, y}}); v != nil {
 		a, e := f.operand(x), f.operand(v)
-		if o, ok := appendOps[onlyScalarKind(elem)]; ok {
-			i := instr{op: o, x: f.uint16Register(f.typeIndex(elem)), a: dst.ptr * 8, b: a.ptr * 8, c: a.num * 8, d: e.num * 8, e: dst.num * 8}
+		if o, ok := appendOps[onlyScalarKind(elem)]; ok && fitsOperandX(f.typeIndex(elem)) {
+			i := instr{op: o, x: uint16(f.typeIndex(elem)), a: dst.ptr * 8, b: a.ptr * 8, c: a.num * 8, d: e.num * 8, e: dst.num * 8}
 			if o == opAppendPtr {
 				i.d = e.ptr * 8
 			}
@@ -257,7 +257,7 @@ func (f *funcCompiler) compileAppendOne(dst, a, v regs, elem *vmType) {
 }
 
 func (f *funcCompiler) compileCopy(dst regs, x, y ssa.Value) {
-	elem := f.machine.typeOf(x.Type().Underlying().(*types.Slice).Elem())
+	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
 	a, b := f.operand(x), f.operand(y)
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 		n := rtype.CopySlice(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, a.ptr*8), int(*rtype.At[uint64](nregs, a.num*8)), *rtype.At[rtype.Pointer](pregs, b.ptr*8), int(*rtype.At[uint64](nregs, b.num*8)))

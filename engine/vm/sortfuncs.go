@@ -71,7 +71,6 @@ func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 	p, n := t.frameEnd()
 	do(func(i, j int) bool {
 		t.checkStop()
-		t.ensureRegisters(callee.code, p, n)
 		t.nums[n], t.nums[n+1] = uint64(i), uint64(j)
 		t.push(callee, p, n).flags = flagReturnsToGo
 		t.interpret(t.top)

@@ -13,9 +13,11 @@ type thread struct {
 	run            *run // the run to which the thread belongs
 	ptrs           []rtype.Pointer
 	nums           []uint64
-	frames         []frame // the frames above top are zero
-	top            int     // index of the innermost frame, or -1
-	pc             uint64  // address of the instruction that may panic
+	ptrEnd, numEnd int      // registers that frames may use without a look at the limit
+	charges        []charge // for each frame with flagCharged: the sum of the charges up to it
+	frames         []frame  // the frames above top are zero
+	top            int      // index of the innermost frame, or -1
+	pc             uint64   // address of the instruction that may panic
 	panics         []*panicking
 	isCallback     bool          // native code called the VM
 	registersMoved bool          // the registers have a new address since the current instruction began
@@ -45,16 +47,18 @@ const (
 	flagUnwinding               // a panic runs this deferred function; when it returns, the panic continues
 	flagMustClear               // defers or deferPanic is set, so pop must clear the frame
 	flagDeferred                // this deferred function runs because its caller returns
+	flagCharged                 // thread.charges has an entry for this frame
 )
 
 // deferList contains the deferred calls of a frame, the latest first.
 type deferList struct{ top *deferred }
 
 type deferred struct {
-	target target
-	ptrs   []rtype.Pointer
-	nums   []uint64
-	next   *deferred
+	target   target
+	ptrs     []rtype.Pointer
+	nums     []uint64
+	callSize regs // enough registers for the arguments and the results
+	next     *deferred
 }
 
 // target is a function that can be called. closure contains its captured variables; it is nil if
@@ -64,19 +68,18 @@ type target struct {
 	closure *rtype.Func
 }
 
-// Sizes of a new thread, unless MachineLimits are smaller.
+// Sizes of a new thread.
 const (
-	initialRegisters = maxCallRegisters + 128 // few, because release clears them after each call
+	initialRegisters = 384 // few, because release clears them after each call
 	initialFrames    = 32
 )
 
-// maxCallRegisters is the greatest number of registers of each kind for the arguments, and for the
-// results, of one call.
-const maxCallRegisters = 256
-
 func newThread(m *Machine, r *run) *thread {
-	registers, frames := min(initialRegisters, m.limits.Registers), min(initialFrames, m.limits.Frames)
-	return &thread{machine: m, run: r, ptrs: make([]rtype.Pointer, registers), nums: make([]uint64, registers), frames: make([]frame, frames), top: -1}
+	t := &thread{machine: m, run: r, frames: make([]frame, min(initialFrames, m.limits.Frames)), top: -1}
+	t.ptrs, t.nums = make([]rtype.Pointer, initialRegisters), make([]uint64, initialRegisters)
+	t.ptrEnd = min(initialRegisters, m.limits.Registers)
+	t.numEnd = t.ptrEnd
+	return t
 }
 
 // maxPooledRegisters is the greatest size of a thread that is kept for reuse.
@@ -90,37 +93,6 @@ func (t *thread) release() {
 	clear(t.ptrs)
 	t.run = nil
 	t.machine.threads.Put(t)
-}
-
-// ensureRegisters ensures that the thread has registers for a frame of c that begins at p and n, and for
-// the arguments of its calls.
-func (t *thread) ensureRegisters(c *funcCode, p, n int) {
-	if need := p + int(c.frameSize.ptr) + maxCallRegisters; need > len(t.ptrs) {
-		t.checkRegisterLimit(need)
-		ptrs := make([]rtype.Pointer, min(2*need, t.machine.limits.Registers))
-		copy(ptrs, t.ptrs)
-		t.ptrs, t.registersMoved = ptrs, true
-	}
-	if need := n + int(c.frameSize.num) + maxCallRegisters; need > len(t.nums) {
-		t.checkRegisterLimit(need)
-		nums := make([]uint64, min(2*need, t.machine.limits.Registers))
-		copy(nums, t.nums)
-		t.nums, t.registersMoved = nums, true
-	}
-	if t.top+2 > len(t.frames) {
-		if t.top+2 > t.machine.limits.Frames {
-			panic(&ResourceError{What: StackOverflow, Limit: int64(t.machine.limits.Frames)})
-		}
-		frames := make([]frame, min(2*len(t.frames), t.machine.limits.Frames))
-		copy(frames, t.frames)
-		t.frames = frames
-	}
-}
-
-func (t *thread) checkRegisterLimit(registers int) {
-	if registers > t.machine.limits.Registers {
-		panic(&ResourceError{What: StackOverflow, Limit: int64(t.machine.limits.Registers)})
-	}
 }
 
 // registersAt returns the addresses of pointer register p and number register n.
@@ -137,10 +109,22 @@ func (t *thread) frameEnd() (p, n int) {
 	return f.firstPtr + int(f.code.frameSize.ptr), f.firstNum + int(f.code.frameSize.num)
 }
 
+// placeArguments copies the arguments of a deferred call, or of a go statement, to the registers
+// after the innermost frame. It returns the first of these registers.
+func (t *thread) placeArguments(d *deferred) (p, n int) {
+	p, n = t.frameEnd()
+	t.ensureRegisters(p+int(d.callSize.ptr), n+int(d.callSize.num))
+	copy(t.ptrs[p:], d.ptrs)
+	copy(t.nums[n:], d.nums)
+	return p, n
+}
+
 // push adds a frame for a call whose arguments begin at registers p and n.
 func (t *thread) push(callee target, p, n int) *frame {
 	c := callee.code
-	t.ensureRegisters(c, p, n)
+	if !t.hasRoom(c, p, n) {
+		c = t.makeRoom(c, p, n)
+	}
 	if callee.closure != nil {
 		copy(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
 		copy(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
@@ -163,7 +147,6 @@ func (t *thread) call(callee target) {
 	p, n := t.frameEnd()
 	c := callee.code.compiled()
 	if c.native != nil {
-		t.ensureRegisters(c, p, n)
 		pregs, nregs := t.registersAt(p, n)
 		c.native(t, pregs, nregs)
 		return

@@ -25,6 +25,7 @@ type vmType struct {
 	reflectType reflect.Type
 	runtimeType rtype.Type
 	*shape
+	plain *vmType // the same type in modePlain, if its shape is another one there
 
 	funcMaker atomic.Pointer[rtype.FuncMaker] // makes values of a function type
 	itabs     sync.Map                        // for an interface type: rtype.Type → rtype.Pointer, the itab, or nil if the type does not implement the interface
@@ -85,6 +86,9 @@ func (m *Machine) typeOf(t types.Type) *vmType {
 	rt := tt.reflectType(t)
 	x := &vmType{goType: t, reflectType: rt, runtimeType: rtype.TypeOf(rt)}
 	x.shape = tt.shapeOf(t, x.runtimeType)
+	if x.hasArray {
+		x.plain = &vmType{goType: t, reflectType: rt, runtimeType: x.runtimeType, shape: boxedShape(x.runtimeType)}
+	}
 	tt.types.Set(t, x)
 	return x
 }
@@ -95,7 +99,7 @@ func (m *Machine) reflectOf(t types.Type) reflect.Type { return m.typeOf(t).refl
 func (tt *typeTable) shapeOf(t types.Type, rt rtype.Type) *shape {
 	s := tt.registerShape(t)
 	if s == nil {
-		s = &shape{boxed: true, size: regs{1, 0}}
+		return boxedShape(rt)
 	}
 	s.runtimeType = rt
 	return s
@@ -139,7 +143,7 @@ func (tt *typeTable) registerShape(t types.Type) *shape {
 		}
 		elem, ok := u.Elem().Underlying().(*types.Basic)
 		if ok && isRealNumber(elem) && basicScalar(elem) == scalar64 && u.Len() <= maxRegisterArray {
-			s := &shape{}
+			s := &shape{hasArray: true}
 			for i := range int32(u.Len()) {
 				s.appendField(scalarShape(scalar64), i*8)
 			}

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/tools/go/ssa"
+
 	"farm/engine/typeinfo"
 	"farm/engine/vm"
 	"farm/engine/vm/stdlib"
@@ -46,6 +48,13 @@ func (o *output) String() string {
 // run runs a program. Its output goes to out.
 func run(ctx context.Context, t testing.TB, src string, lim vm.MachineLimits, out *output) error {
 	t.Helper()
+	m, pkg := load(t, src, lim, out)
+	return m.RunMain(ctx, pkg)
+}
+
+// load returns a machine for a program, and its main package.
+func load(t testing.TB, src string, lim vm.MachineLimits, out *output) (*vm.Machine, *ssa.Package) {
+	t.Helper()
 	sources, err := stdlib.Sources()
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +80,7 @@ func run(ctx context.Context, t testing.TB, src string, lim vm.MachineLimits, ou
 	if err != nil {
 		t.Skip(err) // the VM does not support this processor, or a test of package rtype fails
 	}
-	return m.RunMain(ctx, sp)
+	return m, sp
 }
 
 // TestPrograms runs the programs in testdata. Each file ends with a comment that contains the
