@@ -129,7 +129,8 @@ func generate(c *funcCode, mode compileMode) {
 }
 
 func newFuncCompiler(c *funcCode, frame regs, p *plan) *funcCompiler {
-	c.instrs, c.origins, c.nums, c.ptrs, c.types, c.callees, c.invokeSites, c.goFuncs = nil, nil, nil, nil, nil, nil, nil, nil
+	c.instrs, c.origins = c.instrs[:0], c.origins[:0] // the memory of the last attempt
+	c.nums, c.ptrs, c.types, c.callees, c.invokeSites, c.goFuncs = nil, nil, nil, nil, nil, nil
 	c.numerics, c.callSize = nil, regs{}
 	return &funcCompiler{
 		machine: c.machine, code: c, fn: c.fn, frameSize: frame, valueRegs: map[ssa.Value]regs{}, blockStarts: make([]int, len(c.fn.Blocks)),
@@ -242,8 +243,8 @@ func (f *funcCompiler) finish() {
 		}
 	}
 	c.recoverIndex += shift
-	c.instrs = slices.Concat(f.prologue, c.instrs)
-	c.origins = slices.Concat(make([]origin, shift), c.origins)
+	c.instrs = slices.Insert(c.instrs, 0, f.prologue...)
+	c.origins = slices.Insert(c.origins, 0, make([]origin, shift)...)
 	c.frameSize = f.frameSize
 	canGain := f.order.hasLoop() || len(f.reserved) > 0
 	if f.optimizes && canGain && c.frameSize.ptr+c.frameSize.num <= maxOptimizedRegisters {

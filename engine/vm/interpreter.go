@@ -923,7 +923,7 @@ enterCallee: // call callee, whose arguments are in place
 		i := rtype.As[instr](ip)
 		f := &t.frames[t.top]
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
-		if !t.hasRoom(callee, p, n) {
+		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || t.top+2 > len(t.frames) { // !t.hasRoom
 			t.pc = rtype.Address(ip)
 			t.pushCallee(target{code: callee}, p, n)
 			goto enterFrame

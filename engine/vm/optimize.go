@@ -41,7 +41,8 @@ func countInstrs(fn *ssa.Function) int {
 // node is an instruction or a label in the optimiser.
 type node struct {
 	instr
-	origin
+	sourcePlace
+	facts
 	reads, writes []reg
 	target        *node  // the label to which a jump leads
 	isLoopHead    bool   // only backward jumps lead to this label; only forward jumps lead to others
@@ -51,7 +52,10 @@ type node struct {
 }
 
 func newNode(i instr, o origin) *node {
-	n := &node{origin: o}
+	n := &node{sourcePlace: o.sourcePlace}
+	if o.facts != nil {
+		n.facts = *o.facts
+	}
 	n.set(i)
 	return n
 }
@@ -201,8 +205,8 @@ func (o *optimizer) encode() {
 	for _, n := range o.nodes {
 		index[n] = len(c.instrs)
 		if n.op != opLabel {
-			n.uses, n.local = nil, nil
-			c.instrs, c.origins = append(c.instrs, n.instr), append(c.origins, n.origin)
+			kept := &facts{variable: n.variable, storesPart: n.storesPart} // for inlined copies
+			c.instrs, c.origins = append(c.instrs, n.instr), append(c.origins, origin{n.sourcePlace, kept})
 		}
 	}
 	for _, n := range o.nodes {

@@ -15,9 +15,15 @@ type sourcePlace struct {
 	inlined *codeLocation
 }
 
-// origin has the facts about an instruction that only the source provides.
+// origin has what only the source says about an instruction. It is small, because a long literal
+// has millions of instructions.
 type origin struct {
 	sourcePlace
+	facts *facts // nil unless the optimiser may see the function
+}
+
+// facts describes an instruction for the optimiser.
+type facts struct {
 	variable   ssa.Value   // the variable that a load or store names; see plainVariable
 	storesPart bool        // the instruction can only store to fields and elements
 	uses       *opaqueUses // only for opaque instructions
@@ -39,10 +45,11 @@ type usedValue struct {
 // describe completes the origins of the code for an ssa instruction, which begins at index first.
 func (f *funcCompiler) describe(in ssa.Instruction, first int) {
 	for at := first; at < len(f.code.instrs); at++ {
-		o := &f.code.origins[at]
-		if o.inlined != nil {
+		if f.code.origins[at].inlined != nil {
 			continue
 		}
+		o := &facts{}
+		f.code.origins[at].facts = o
 		if f.code.instrs[at].isOpaque() {
 			o.uses = f.opaqueUses()
 		}
