@@ -262,7 +262,8 @@ func TestLastingWorkUsesItsChunks(t *testing.T) {
 	for w := range s.state.lasting(forHolds) {
 		listed = append(listed, w.kind)
 	}
-	if listed = slices.Compact(listed); len(listed) != int(lastingKinds) {
+	listed = slices.Compact(listed)
+	if len(listed) != int(lastingKinds) {
 		t.Errorf("the list has only the kinds %v", listed)
 	}
 	if err := s.state.CheckRecords(neverStop); err != nil {
