@@ -88,7 +88,7 @@ func (s *State) updatePulled(n *NamespaceRecord) {
 	}
 }
 
-// updateSide must follow the end of a caller's wait, and a change of the deployment of a live call.
+// updateSide must follow the end of a caller's wait, and a change of a live call's deployment or demand.
 func (s *State) updateSide(t *TaskRecord) {
 	if s.Level < servedCallers || !t.callsMethod() {
 		return

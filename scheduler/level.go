@@ -370,6 +370,9 @@ const (
 
 	// pausedRestores is the level from which a restored farm can be paused. See pause.go.
 	pausedRestores = 10
+	// revisedShares is the level from which a deployed call changes its share when its loop changes its
+	// needs or resources. See changeDemand.
+	revisedShares = 10
 )
 
 // RaiseLevel raises the feature level.
@@ -405,7 +408,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
 	}
-	if before < servedCallers && s.Level >= servedCallers {
+	if (before < servedCallers && s.Level >= servedCallers) || (before < revisedShares && s.Level >= revisedShares) {
 		s.beginSides()
 	}
 	if before < ownStocks && s.Level >= ownStocks {

@@ -126,3 +126,38 @@ func TestOwnRemovalInPortionsFailsNoLoop(t *testing.T) {
 		t.Errorf("the loop is %v, with %d failures", x.State, x.Failures)
 	}
 }
+
+// A loop gives a reply further needs. A restarted replica must count its turns in the same share.
+func TestTurnsOfALoopsReplyAfterARestart(t *testing.T) {
+	for _, risesLate := range []bool{false, true} {
+		s, cell := newBankWithLoop(t)
+		if !risesLate {
+			s.want(OK, "", &RaiseLevel{revisedShares})
+		}
+		s.want(OK, "", &WorkerSlots{Worker: "n1", Incarnation: 2, Slots: 1})
+		succeed := func(state *State, id string, c Complete) {
+			x := state.Task(id)
+			c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, "n1", x.Incarnation, x.Epoch
+			c.Status, c.BaseVersion, c.Duration = Success, state.namespaces.get(x.Namespace).Version, second
+			if r := state.Step(&c); r.Code != OK {
+				t.Fatalf("%s: %+v", id, r)
+			}
+		}
+		var c Complete
+		c.ask(cell+"/1", "acct-1", "acct-2")
+		c.ask(cell+"/2", "acct-1", "acct-2")
+		succeed(s.state, cell, c)
+		succeed(s.state, cell+"/1", Complete{})
+		succeed(s.state, cell+"/2", Complete{})
+		s.state.Step(&RaiseLevel{revisedShares})
+
+		restarted := s.state.twin()
+		for _, state := range []*State{s.state, restarted.state} {
+			state.Step(methodCall("rival", "acct-3", "A.Pay", ""))
+			succeed(state, c.Replies[0], Complete{})
+		}
+		if err := restarted.same(s.state); err != nil {
+			t.Errorf("the level rises late: %v: %v", risesLate, err)
+		}
+	}
+}

@@ -187,6 +187,9 @@ func (s *State) changeDemand(t *TaskRecord, change func()) {
 	change()
 	s.updateRequirement(t)
 	s.updateBars(t)
+	if s.Level >= revisedShares { // a replica that loads the task derives its share from the new demand
+		s.updateSide(t)
+	}
 	s.countAwaiting(t, 1)
 }
 
