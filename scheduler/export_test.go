@@ -7,3 +7,37 @@ func (s *State) ScaleRetention(divisor uint64) {
 	s.retention.limits.failures.count = s.retention.limits.class.count * (MaxFailed / MaxFinished)
 	s.retention.limits.keep.count = s.retention.limits.class.count * (MaxWithKeep / MaxFinished)
 }
+
+// These helpers serve the generated histories.
+var (
+	DeployCommand = deployCommand
+	KeyOf         = testKey
+	ManifestOf    = manifestOf
+	MethodCall    = methodCall
+	ProgramOf     = programOf
+	SecureAtOnce  = secureAtOnce
+	UploadOf      = uploadOf
+	WorkOptions   = workOptions
+
+	DescribeEffect    = Effect.describe
+	HasPendingChanges = (*State).hasPendingChanges
+	UseUpPortions     = (*State).useUpPortions
+)
+
+// MemoryForSmallPortions is the greatest limit with which each portion has one task.
+const MemoryForSmallPortions = portionPart * (taskMemory - 1)
+
+// CheckInvariants compares all redundant data of a state.
+func CheckInvariants(s *State) error {
+	checks := []func(*State) error{checkLive, checkLines, checkSchedules, checkJobs, checkParkedCounts,
+		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
+	if !s.hasPendingChanges() {
+		checks = append(checks, checkTasks, checkClaims, checkBlocked, checkReady, checkDue, checkOrdered)
+	}
+	for _, check := range checks {
+		if err := check(s); err != nil {
+			return err
+		}
+	}
+	return s.CheckRecords(neverStop)
+}

@@ -20,7 +20,7 @@ func checkJobs(s *State) error {
 		if j.CancelledTasks > j.Failed || j.CancelledFolds > j.FoldFailed {
 			return fmt.Errorf("job %s counts too many cancelled tasks: %+v", id, *j)
 		}
-		if j.Sealed && live+folds == 0 && !j.Resuming && !j.dropsResults(s.Level) { // a later entry ends such a job
+		if j.Sealed && live+folds == 0 && !j.Resuming && j.Begin != BeginLive && !j.dropsResults(s.Level) { // a later entry ends such a job
 			return fmt.Errorf("job %s is over and open", id)
 		}
 		if err := checkFailures(s, j); err != nil {

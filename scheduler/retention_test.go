@@ -93,12 +93,11 @@ func checkListRecords(s *State) error {
 	return nil
 }
 
-// checkParked compares the numbers of parked tasks with the tasks, in memory and in the
-// records.
-func checkParked(s *State) error {
+// checkParkedCounts compares the numbers of parked tasks with the tasks.
+func checkParkedCounts(s *State) error {
 	are := map[string]uint64{}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec); t.State == Failed && t.Kind == Run {
+		if t := mustTask(rec); t.State == Failed && t.Kind == Run && !t.Answered() {
 			name, _ := namesOf(t)
 			are[name]++
 		}
@@ -106,6 +105,14 @@ func checkParked(s *State) error {
 	})
 	if !maps.Equal(are, s.retention.parked.byQueue) {
 		return fmt.Errorf("parked are %v, counted %v", are, s.retention.parked.byQueue)
+	}
+	return nil
+}
+
+// checkParked also checks the stored counts.
+func checkParked(s *State) error {
+	if err := checkParkedCounts(s); err != nil {
+		return err
 	}
 	again := mustLoad(s.settled())
 	if !maps.Equal(again.retention.parked.byQueue, s.retention.parked.byQueue) {

@@ -1,0 +1,382 @@
+package scheduler_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"runtime/debug"
+	"slices"
+
+	"farm/internal/dev/released"
+	"farm/internal/wire"
+	"farm/replica/taskindex"
+	. "farm/scheduler"
+)
+
+// releasedLevel is the feature level of the last release.
+var releasedLevel = uint64(released.Last.Level)
+
+// history is a farm that plays a plan.
+type history struct {
+	plan  *plan
+	level uint64 // the highest that its nodes support
+	dice         // of the current action
+
+	// The first replica leads, and keeps running. The second one restarts, and must stay equal.
+	replicas []*replica
+	isAlone  bool   // there is no second replica, which saves time
+	s        *State // of the leader
+	index    *taskindex.Index
+	now      int64
+	crowded  bool // few finished tasks are kept
+
+	// What the clients and workers know.
+	actor       string            // token of the current action, or empty
+	tokens      map[string]string // the newest ID for each name
+	maps        map[string]dice   // chooses the options of a map's tasks, by job
+	reads       map[AttemptRef][]Stamp
+	incarnation uint64
+	lastStep    string
+
+	promises   []promise
+	faults     []fault         // the first of each kind
+	answers    []Code          // to the commands of the current action
+	refusal    string          // the text of the last one
+	used       []string        // features in the next command
+	tookEffect map[string]bool // by action and feature
+	tracing    bool
+	trace      []string
+}
+
+type replica struct {
+	*State
+	records *records
+}
+
+// event is a command with its consequences. The beginning of a log entry is an event too.
+type event struct {
+	command Command // without its token
+	result  Result
+	effects []Effect
+}
+
+var entryBegins Command = &Tick{}
+
+// promise is a model of something that farm guarantees. It calls history.fail if an event breaks it.
+type promise interface{ follow(*history, *event) }
+
+func newPromises() []promise {
+	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}}
+}
+
+type faultKind string
+
+// A history ends at one of these faults. It continues after a broken promise.
+const (
+	panicked     faultKind = "the scheduler panics"
+	diverged     faultKind = "the replicas differ"
+	inconsistent faultKind = "the state contradicts itself"
+	endless      faultKind = "the farm never comes to rest"
+)
+
+type fault struct {
+	kind   faultKind
+	detail string
+}
+
+func newHistory(p *plan, level uint64) *history {
+	return &history{plan: p, level: level, isAlone: level < NewestLevel, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
+		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, tookEffect: map[string]bool{}}
+}
+
+func (h *history) play() *history {
+	h.guard(func() {
+		h.begin()
+		for _, m := range h.plan.moves {
+			h.act(m)
+		}
+		h.end()
+	})
+	return h
+}
+
+// guard turns a panic into a fault.
+func (h *history) guard(do func()) {
+	defer func() {
+		if p := recover(); p != nil && p != any(h) {
+			h.fail(panicked, "%v\n%s", p, debug.Stack())
+		}
+	}()
+	do()
+}
+
+// begin founds the farm.
+func (h *history) begin() {
+	h.crowded = h.uses("few kept tasks", 3)
+	h.start(newRecords())
+	h.do(&FoundCluster{Cluster: "first"})
+	if h.level > releasedLevel && h.uses("earlier level", 2) {
+		h.do(&RaiseLevel{Level: releasedLevel})
+	} else {
+		h.upgrade()
+	}
+	if h.uses("secured farm", 1) {
+		h.secure()
+	}
+	h.startWorker("w0")
+	h.startWorker("h")
+	if h.uses("objects", 1) && h.uses("early deployment", 1) {
+		h.deploy()
+	}
+	if h.uses("prepared namespaces", 1) {
+		for _, name := range allNamespaces {
+			h.request(h.patch("set-"+name, name))
+		}
+	}
+	if h.uses("small portions", 2) {
+		h.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+	}
+}
+
+// upgrade raises the level. The promises hold for the work that begins from then on.
+func (h *history) upgrade() bool {
+	if h.promises != nil {
+		return false
+	}
+	h.do(&RaiseLevel{Level: h.level})
+	h.promises = newPromises()
+	return true
+}
+
+func (h *history) act(m move) {
+	h.dice, h.answers, h.used = m.dice, nil, nil
+	if slices.Contains(h.plan.off, m.name) {
+		return
+	}
+	h.actor = h.chooseActor()
+	h.log("%s", m.name)
+	h.noteEffect(m.name, m.do(h))
+}
+
+// start loads both replicas from the same records.
+func (h *history) start(records *records) {
+	h.replicas = []*replica{h.load(records)}
+	if !h.isAlone {
+		h.replicas = append(h.replicas, h.load(records))
+	}
+	h.s = h.replicas[0].State
+	h.index = taskindex.New(func(read func(*State)) { read(h.s) })
+	h.index.Applied(h.s)
+	h.index.Build(context.Background())
+	h.nextEntry()
+}
+
+func (h *history) load(records *records) *replica {
+	r := &replica{records: records.clone()}
+	var err error
+	if r.State, err = Load(r.records); err != nil {
+		h.abort(inconsistent, "%v", err)
+	}
+	if h.crowded {
+		r.ScaleRetention(MaxFinished / 5)
+	}
+	return r
+}
+
+// restartReplica compares the records of the replicas, and loads the second one again.
+func (h *history) restartReplica() bool {
+	h.nextEntry()
+	if h.isAlone || h.wouldDiverge() {
+		h.nextEntry()
+		return false
+	}
+	for _, r := range h.replicas {
+		r.Settle()
+	}
+	a, b := h.replicas[0].records, h.replicas[1].records
+	for _, key := range slices.Concat(a.keys, b.keys) {
+		if x, y := a.Get(key), b.Get(key); !bytes.Equal(x, y) || (x == nil) != (y == nil) {
+			h.abort(diverged, "record %q is %q, and after a restart %q", key, x, y)
+		}
+	}
+	if err := CheckInvariants(h.s); err != nil {
+		h.abort(inconsistent, "%v", err)
+	}
+	h.replicas[1] = h.load(b)
+	h.nextEntry()
+	return true
+}
+
+// wouldDiverge reports whether a restart could meet a fault of the closed level 9: a deployed call
+// keeps its share although its loop has changed its demand.
+func (h *history) wouldDiverge() bool {
+	return h.s.Level == 9 && slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+		round, _, _ := h.s.RoundOf(t)
+		return round > 0 && t.Parent != "" && t.Deployment() != nil
+	})
+}
+
+// nextEntry ends a log entry, and begins another.
+func (h *history) nextEntry() {
+	h.index.Applied(h.s)
+	h.s.TakeLost()
+	h.now += second / 10_000
+	isBusy := h.uses("busy entry", 4)
+	for _, r := range h.replicas {
+		r.Advance(h.now)
+		if isBusy {
+			UseUpPortions(r.State)
+		}
+	}
+	h.follow(entryBegins, Result{Code: OK})
+}
+
+// do applies a command without a token, or an As.
+func (h *history) do(c Command) Result {
+	encoded := c.AppendTo(nil)
+	var results []Result
+	for _, r := range h.replicas {
+		in := wire.NewReader(encoded)
+		decoded, err := DecodeCommand(in)
+		if err != nil || in.Done() != nil {
+			h.abort(inconsistent, "cannot decode %s: %v", describe(c), err)
+		}
+		if len(results) == 0 {
+			h.logCommand(c)
+		}
+		results = append(results, r.Step(decoded))
+	}
+	r := results[0]
+	if other := results[len(results)-1]; r != other {
+		h.abort(diverged, "the answer is %+v, and after a restart %+v", r, other)
+	}
+	h.answers = append(h.answers, r.Code)
+	if r.Code == OK {
+		for _, feature := range h.used {
+			h.noteEffect(feature, true)
+		}
+	} else {
+		h.refusal = r.Detail
+		h.log("      %v %s", r.Code, r.Detail)
+	}
+	h.used = nil
+	h.follow(WithoutToken(c), r)
+	if !h.uses("shared entry", 3) {
+		h.nextEntry()
+	}
+	return r
+}
+
+// send is do for a client or worker, which supplies missing chunks and repeats its command.
+func (h *history) send(token string, c Command) bool {
+	r := h.do(WithToken(token, c))
+	if r.Code == Missing && !h.uses("abandoned upload", 4) {
+		if !r.Passing {
+			for _, text := range chunkTexts {
+				h.do(UploadOf(text))
+			}
+		}
+		h.nextEntry()
+		r = h.do(WithToken(token, c))
+	}
+	return r.Code == OK
+}
+
+// request sends a command of the action's user, and reports whether the farm has accepted it.
+func (h *history) request(c Command) bool { return h.send(h.actor, c) }
+
+// follow passes the effects of a command to the workers and the promises.
+func (h *history) follow(c Command, r Result) {
+	e := &event{command: c, result: r, effects: h.s.Effects()}
+	for _, r := range h.replicas[1:] {
+		if other := r.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {
+			h.abort(diverged, "the effects are %q, and after a restart %q", describeEffects(e.effects), describeEffects(other))
+		}
+	}
+	h.logEffects(e.effects)
+	h.receiveAssignments(e.effects)
+	for _, p := range h.promises {
+		p.follow(h, e)
+	}
+}
+
+func sameEffect(a, b Effect) bool {
+	if a.Kind != b.Kind || a.Worker != b.Worker || a.Attempt != b.Attempt || a.Version != b.Version {
+		return false
+	}
+	return a.Task == nil || a.Task.ID == b.Task.ID
+}
+
+// maxTicks is the number of deadlines for which the leader proposes an entry during one wait.
+const maxTicks = 12
+
+// wait lets time pass.
+func (h *history) wait(nanoseconds int64) bool {
+	h.log("  %s later", describeTime(nanoseconds))
+	end := h.now + nanoseconds
+	for i := 0; i < maxTicks && !h.uses("outage", 3); i++ {
+		if at := h.s.NextDeadline(); at != 0 && at < end {
+			h.now = max(h.now, at)
+			h.nextEntry()
+		}
+	}
+	h.now = max(h.now, end)
+	h.nextEntry()
+	return true
+}
+
+// catchUp adds entries until no portion is pending.
+func (h *history) catchUp() {
+	const maxEntries = 2000
+	for i := 0; h.s.NextDeadline() != 0 && h.s.NextDeadline() <= h.s.Clock; i++ {
+		if i == maxEntries {
+			h.abort(endless, "it still asks for entries")
+		}
+		h.nextEntry()
+	}
+}
+
+func (h *history) live() []*TaskRecord     { return h.s.Live("", "", math.MaxInt) }
+func (h *history) finished() []*TaskRecord { return h.s.Finished("", "", math.MaxInt) }
+
+// failed returns the failed and cancelled tasks.
+func (h *history) failed() []*TaskRecord {
+	return slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool { return t.State == Succeeded })
+}
+
+// pickTask returns one of the tasks, or nil.
+func (h *history) pickTask(list []*TaskRecord) *TaskRecord {
+	return h.s.Task(h.pick("task", idsOf(list)))
+}
+
+func idsOf(list []*TaskRecord) (ids []string) {
+	for _, t := range list {
+		ids = append(ids, t.ID)
+	}
+	return ids
+}
+
+// fail records a fault, unless the history has one of that kind.
+func (h *history) fail(kind faultKind, format string, args ...any) {
+	if h.fault(kind) == "" {
+		h.faults = append(h.faults, fault{kind, fmt.Sprintf(format, args...)})
+		h.log("%s%s", faultMark, kind)
+	}
+}
+
+// abort is like fail, but ends the history.
+func (h *history) abort(kind faultKind, format string, args ...any) {
+	h.fail(kind, format, args...)
+	panic(h)
+}
+
+// fault returns the details of a fault, or "".
+func (h *history) fault(kind faultKind) string {
+	for _, f := range h.faults {
+		if f.kind == kind {
+			return f.detail
+		}
+	}
+	return ""
+}

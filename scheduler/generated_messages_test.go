@@ -1,0 +1,231 @@
+package scheduler_test
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	. "farm/scheduler"
+)
+
+const (
+	overtakenBySender faultKind = "the messages of one sender change their order"
+	overtakenByClient faultKind = "a task overtakes the messages of a step that has ended"
+	lostMessage       faultKind = "a sender's change stays, but its message is gone"
+)
+
+// sentMark begins a variable that each sender sets. It shows whether the sender's change stays.
+const sentMark = "v/sent"
+
+// mail follows each message from its sending to its success.
+type mail struct {
+	open  []*message            // in the order of sending
+	cells map[string]string     // the step of each cell that a client has submitted
+	ahead map[string][]*message // the messages that must run before a client's task
+}
+
+type message struct {
+	id, from, to string
+	origin       string // the client's task or the loop's cell that has caused it
+	step         string // the plain step whose cell has sent it, or empty
+	mark         string // see sentMark; empty once somebody has given the message up
+
+	inOrder   bool   // it is live, and nothing of its own lets it leave its place
+	ended     int64  // when it has failed or was cancelled, or 0
+	stalledIn string // see followLoopFailure: the beginning of the origins in its loop, or empty
+	undo      string // the step whose undo has yet to restore the sender, or empty
+}
+
+func newMail() *mail { return &mail{cells: map[string]string{}, ahead: map[string][]*message{}} }
+
+func (m *mail) follow(h *history, e *event) {
+	if e.result.Code == OK {
+		m.followCommand(h, e)
+	}
+	for _, x := range e.effects {
+		if x.Kind == TaskEnded {
+			m.followEnd(h, x.Task)
+		}
+	}
+	m.open = slices.DeleteFunc(m.open, func(k *message) bool { return k.ended != 0 && k.isSettled(h) })
+}
+
+func (m *mail) followCommand(h *history, e *event) {
+	switch c := e.command.(type) {
+	case *Submit:
+		m.cells[c.ID], m.ahead[c.ID] = c.Step, m.ofEndedSteps(h, c.Namespace)
+	case *Complete:
+		m.followReport(h, c, e.effects)
+	case *Cancel:
+		m.giveUp(func(k *message) bool { return k.id == c.ID })
+	case *RemoveTask:
+		m.giveUp(func(k *message) bool { return k.id == c.ID })
+	case *PurgeTask:
+		m.giveUp(func(k *message) bool { return k.id == c.ID })
+	case *RemoveDeployment, *Deploy:
+		m.giveUp(func(k *message) bool { return isObject(k.to) })
+	case *RemoveJob: // with the subtasks of its inputs
+		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.id, c.ID+".") })
+	case *ChangeStep:
+		m.followStep(h, c)
+	}
+	for _, x := range e.effects {
+		if x.Kind == TaskEnded && x.Task.Kind == Drop {
+			m.giveUp(func(k *message) bool { return k.to == x.Task.Namespace })
+		}
+	}
+}
+
+// giveUp allows the farm to drop messages, because a user has asked for that.
+func (m *mail) giveUp(selects func(*message) bool) {
+	for _, k := range m.open {
+		if selects(k) {
+			k.mark = ""
+		}
+	}
+}
+
+func (m *mail) followStep(h *history, c *ChangeStep) {
+	switch c.Change {
+	case RemoveStep:
+		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.origin, c.ID+"/r") })
+	case UndoStep:
+		x := h.s.StepInfo(c.ID, nil)
+		for _, k := range m.open {
+			if k.undo == "" && slices.Contains(x.Group, k.from) {
+				k.undo = c.ID
+			}
+		}
+	}
+}
+
+func (m *mail) followReport(h *history, c *Complete, effects []Effect) {
+	if i := m.find(c.Task); i >= 0 && (c.Status == Blocked || c.Status == Incomplete) {
+		m.open[i].inOrder = false
+	}
+	i := slices.IndexFunc(effects, func(x Effect) bool { return x.Kind == TaskEnded && x.Task.ID == c.Task })
+	if i < 0 || effects[i].Task.State != Succeeded || effects[i].Task.Namespace == "" {
+		return
+	}
+	sender := effects[i].Task
+	for _, child := range c.Submits {
+		if t := h.s.Task(child.ID); isPlainMessage(t, sender) && len(child.Options.After) == 0 {
+			m.add(t, child, sender, c)
+		}
+	}
+	if c.Removes {
+		m.giveUp(func(k *message) bool { return k.to == sender.Namespace })
+	}
+}
+
+// isPlainMessage reports whether a task, which can be nil, is a new message and no named timer.
+func isPlainMessage(t, sender *TaskRecord) bool {
+	if t == nil || t.Parent != sender.ID || t.Submitted != sender.Finished {
+		return false
+	}
+	timer, _, _ := t.Ties()
+	return t.Namespace != "" && t.Job == "" && timer == ""
+}
+
+func (m *mail) add(t *TaskRecord, asked *Submit, sender *TaskRecord, report *Complete) {
+	if m.find(t.ID) >= 0 { // the report has repeated an ID
+		return
+	}
+	k := &message{id: t.ID, from: sender.Namespace, to: t.Namespace, origin: t.Origin()}
+	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
+	if sender.Parent == "" {
+		k.step = m.cells[sender.ID]
+	}
+	for _, it := range report.Delta.Put {
+		if strings.HasPrefix(it.Key, sentMark) {
+			k.mark = it.Key
+		}
+	}
+	m.open = append(m.open, k)
+}
+
+func (m *mail) find(id string) int {
+	return slices.IndexFunc(m.open, func(k *message) bool { return k.id == id })
+}
+
+// ofEndedSteps returns the messages to a namespace from the cells of steps that have ended.
+func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
+	for _, k := range m.open {
+		if k.to != namespace || k.step == "" || !k.inOrder {
+			continue
+		}
+		if x := h.s.StepDetails(k.step, nil); x != nil && x.Cells == 0 && len(x.Succeeded) == len(x.Group) {
+			list = append(list, k)
+		}
+	}
+	return list
+}
+
+func (m *mail) followEnd(h *history, t *TaskRecord) {
+	if t.State == Succeeded {
+		m.followSuccess(h, t)
+	} else if i := m.find(t.ID); i >= 0 {
+		m.open[i].inOrder, m.open[i].ended = false, t.Finished
+		mayExpire := h.crowded || (t.Options != nil && t.Options.Keep != 0)
+		if t.State == Failed && mayExpire {
+			m.open[i].mark = ""
+		}
+	}
+	delete(m.ahead, t.ID)
+	if t.State != Succeeded {
+		m.followLoopFailure(t)
+	}
+}
+
+// followLoopFailure allows for the documented exception: after a failure, a loop takes its later messages
+// out of that line until the repair, and messages from outside the loop can then pass them.
+func (m *mail) followLoopFailure(failed *TaskRecord) {
+	loop, _, isOfLoop := strings.Cut(cmp.Or(failed.Origin(), failed.ID), "/r")
+	for _, k := range m.open {
+		if isOfLoop && k.to == failed.Namespace && strings.HasPrefix(k.origin, loop+"/r") {
+			k.stalledIn = loop + "/r"
+		}
+	}
+}
+
+func (m *mail) followSuccess(h *history, t *TaskRecord) {
+	for _, k := range m.ahead[t.ID] {
+		if k.inOrder {
+			h.fail(overtakenByClient, "%s has run in %s before the message %s of step %s", t.ID, k.to, k.id, k.step)
+		}
+	}
+	for _, k := range m.open {
+		if t.Kind == Restore && k.from == t.Namespace && bytes.Equal(t.Body, UndoBody(k.undo)) {
+			k.undo = ""
+		}
+	}
+	i := m.find(t.ID)
+	if i < 0 {
+		return
+	}
+	arrived := m.open[i]
+	for _, k := range m.open[:i] {
+		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
+		if mustLead && arrived.inOrder && k.from == arrived.from && k.to == arrived.to {
+			h.fail(overtakenBySender, "%s has sent %s and then %s to %s, but the latter has run first", k.from, k.id, t.ID, k.to)
+		}
+	}
+	arrived.inOrder = false
+	m.open = slices.Delete(m.open, i, i+1)
+}
+
+// isSettled checks a message that has failed or was cancelled, and reports whether it needs no
+// further checks. A failed message is not lost, because the user sees it and can retry it.
+func (k *message) isSettled(h *history) bool {
+	if k.mark == "" || h.s.Clock > k.ended+day {
+		return true
+	}
+	if t := h.s.Task(k.id); k.undo != "" || (t != nil && t.State != Cancelled) {
+		return false
+	}
+	if value, _ := h.s.Item(k.from, k.mark); value != nil {
+		h.fail(lostMessage, "%s has sent %s to %s, and still has %s", k.from, k.id, k.to, k.mark)
+	}
+	return true
+}

@@ -1,0 +1,147 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// action is one thing that a user, an operator or a machine does. It can take several commands.
+type action struct {
+	name   string
+	weight int                 // its relative frequency
+	do     func(*history) bool // reports whether the action has taken effect
+}
+
+// subject is a group of actions. A history that concentrates on it has these actions more often.
+type subject struct {
+	name     string
+	actions  []action
+	features []string // such a history always has these features and actions
+	frequent []string // it has these features at every other opportunity
+	without  []string // and these never
+}
+
+// plan is a history before it is played.
+//
+// If each history had all features, few tasks would survive long enough for a rare event. So each
+// plan lacks a random part of the actions and features.
+type plan struct {
+	seed    uint64
+	subject *subject
+	moves   []move
+	off     []string // further features that it lacks
+}
+
+type move struct {
+	*action
+	dice dice
+}
+
+const (
+	fewestMoves = 20
+	mostMoves   = 200
+	emphasis    = 8 // multiplies the weights in the subject of a plan
+)
+
+// commonActions are in every plan.
+var commonActions = []action{
+	{"report", 150, (*history).reportAny},
+	{"report all", 15, (*history).reportAll},
+	{"wait", 15, func(h *history) bool { return h.wait(oneOf(h, "time", 2*second, 5*second, 70*second, 200*second)) }},
+	{"restart a replica", 15, (*history).restartReplica},
+	{"upgrade", 6, (*history).upgrade},
+}
+
+func subjectOf(seed uint64) *subject { return subjects[seed%uint64(len(subjects))] }
+
+// plansAbout returns the plans with fixed seeds that concentrate on a subject.
+func plansAbout(s *subject) iter.Seq[*plan] {
+	return func(yield func(*plan) bool) {
+		for seed := range uint64(maxSearched) {
+			if subjectOf(seed) == s && !yield(newPlan(seed)) {
+				return
+			}
+		}
+	}
+}
+
+func newPlan(seed uint64) *plan {
+	p := &plan{seed: seed, subject: subjectOf(seed)}
+	var bag []*action
+	add := func(a *action, factor int) { bag = append(bag, slices.Repeat([]*action{a}, a.weight*factor)...) }
+	for i := range commonActions {
+		add(&commonActions[i], 1)
+	}
+	for _, s := range subjects {
+		for i, a := range s.actions {
+			switch {
+			case !p.has(a.name):
+			case s == p.subject:
+				add(&s.actions[i], emphasis)
+			default:
+				add(&s.actions[i], 1)
+			}
+		}
+	}
+	for i := range fewestMoves + dice(seed).roll("length", mostMoves-fewestMoves) {
+		d := dice(seed).with("moves").nth(i)
+		p.moves = append(p.moves, move{bag[d.roll("action", len(bag))], d})
+	}
+	return p
+}
+
+// has reports whether a feature or an action can occur.
+func (p *plan) has(feature string) bool {
+	if slices.Contains(p.off, feature) || slices.Contains(p.subject.without, feature) {
+		return false
+	}
+	d := dice(p.seed).with("features")
+	percent := []int{5, 15, 30, 50, 80}[d.roll("richness", 5)]
+	isOfSubject := slices.Contains(p.subject.features, feature) || slices.Contains(p.subject.frequent, feature)
+	return isOfSubject || d.roll(feature, 100) < percent
+}
+
+// without returns a copy of the plan that lacks further features.
+func (p *plan) without(features ...string) *plan {
+	q := *p
+	q.off = slices.Concat(p.off, features)
+	return &q
+}
+
+// play returns the finished history of a farm whose nodes support the given level.
+func (p *plan) play(level uint64) *history { return newHistory(p, level).play() }
+
+// shrink returns a plan that still fails, with fewer moves and features.
+func (p *plan) shrink(features []string, fails func(*plan) bool) *plan {
+	for before := 0; len(p.moves) != before; {
+		before = len(p.moves)
+		for size := (before + 1) / 2; size > 0; size /= 2 {
+			for end := len(p.moves); end >= size; end -= size {
+				q := *p
+				q.moves = slices.Concat(p.moves[:end-size], p.moves[end:])
+				if fails(&q) {
+					p = &q
+				}
+			}
+		}
+		for _, feature := range features {
+			if q := p.without(feature); p.has(feature) && fails(q) {
+				p = q
+			}
+		}
+	}
+	return p
+}
+
+// explain describes a fault, with the commands of a short history that has it.
+func (p *plan) explain(level uint64, kind faultKind) string {
+	features := slices.Sorted(maps.Keys(p.play(level).tookEffect))
+	h := newHistory(p.shrink(features, func(q *plan) bool { return q.play(level).fault(kind) != "" }), level)
+	h.tracing = true
+	h.play()
+	trace := h.trace[:slices.Index(h.trace, faultMark+string(kind))+1]
+	return fmt.Sprintf("seed %d, about %s, at level %d: %s: %s\n%s", p.seed, p.subject.name, level, kind, h.fault(kind), strings.Join(trace, "\n"))
+}

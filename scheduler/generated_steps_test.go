@@ -1,0 +1,168 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"slices"
+
+	. "farm/scheduler"
+)
+
+var stepSubject = subject{
+	name: "steps",
+	features: []string{"step", "undo a step", "call a sender", "message", "prepared namespaces", "slow client",
+		"waiting driver", "small portions", "failure"},
+	frequent: []string{"burst of messages", "shared entry"},
+	actions: []action{
+		{"step", 4, (*history).runStep},
+		{"undo a step", 3, func(h *history) bool { return h.undo(oneOf(h, "which", h.lastStep, h.lastStep, h.stepID())) }},
+		{"call a sender", 1, func(h *history) bool { return h.request(h.code(h.freshID(), h.namespace())) }},
+	},
+}
+
+var loopSubject = subject{
+	name:     "loops",
+	features: []string{"loop", "objects", "message with options", "resumption", "prepared namespaces", "failure", "late workers"},
+	frequent: []string{"request", "relative deadline", "resources"},
+	actions: []action{
+		{"loop", 8, func(h *history) bool { return h.runLoop(h.loopID()) }},
+		{"stop a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: StopStep}) }},
+		{"remove a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: RemoveStep}) }},
+		{"undo a loop", 2, func(h *history) bool { return h.undo(h.loopID()) }},
+	},
+}
+
+var (
+	plainStepIDs = []string{"s", "s", "u", "v"}
+	loopIDs      = []string{"l", "l", "m"}
+	borrowedIDs  = []string{"a", "s-0", "j.0", "s", "l"}
+)
+
+func (h *history) stepID() string { return h.stepIDFrom(plainStepIDs) }
+func (h *history) loopID() string { return h.stepIDFrom(loopIDs) }
+
+func (h *history) stepIDFrom(usual []string) string {
+	if h.uses("borrowed ID", 6) {
+		return oneOf(h, "step", borrowedIDs...)
+	}
+	return oneOf(h, "step", usual...)
+}
+
+// group returns the namespaces for a new or repeated step.
+func (h *history) group(id string) []string {
+	if x := h.s.StepInfo(id, nil); x != nil && !h.uses("other group", 4) {
+		return x.Group
+	}
+	all := h.family()
+	return oneOf(h, "group", all[:1], all[1:2], all[:2], all[:2], all)
+}
+
+// runStep is the client of a plain step.
+func (h *history) runStep() bool {
+	id := h.stepID()
+	old := h.s.StepDetails(id, nil)
+	if old != nil && (old.Undone || len(old.Succeeded) == len(old.Group)) && h.roll("anew", 3) > 0 {
+		id, old = h.freshID(), nil
+	}
+	c := &OpenStep{ID: id, Group: h.group(id), Resume: old != nil && h.uses("resumption", 1), Watched: h.roll("watched", 3) > 0}
+	if c.Resume && c.Watched {
+		c.Task = h.code("", c.Group[0])
+		c.Task.Namespace = ""
+	}
+	if !h.request(c) {
+		return false
+	}
+	h.lastStep = id
+	for i, name := range c.Group {
+		if i > 0 && h.uses("killed client", 4) {
+			return true
+		}
+		h.using(h.nth(i), func() { h.submitCell(c, name) })
+		if i < len(c.Group)-1 && h.uses("slow client", 2) {
+			h.using(h.nth(i), func() { h.reportAll() })
+		}
+	}
+	if h.uses("sealed step", 3) {
+		h.request(&ChangeStep{ID: id, Change: SealStep})
+	}
+	if h.uses("waiting driver", 2) {
+		h.driveOn(id)
+	}
+	return true
+}
+
+func (h *history) submitCell(step *OpenStep, namespace string) {
+	x := h.s.StepDetails(step.ID, nil)
+	if x == nil {
+		return
+	}
+	position := slices.Index(x.Group, namespace)
+	if position < 0 || slices.Contains(x.Succeeded, position) {
+		return
+	}
+	c := h.with(h.code(x.CellIDs[position], namespace), timeOptions, relationOptions)
+	c.Step = step.ID
+	if step.Resume {
+		h.request(&RemoveTask{ID: c.ID})
+	}
+	h.request(c)
+}
+
+// driveOn waits for the cells of a step, and submits the next cell at once.
+func (h *history) driveOn(id string) {
+	x := h.s.StepDetails(id, nil)
+	if x == nil {
+		return
+	}
+	for _, cellID := range x.CellIDs {
+		if t := h.s.Task(cellID); t != nil && !t.State.Final() && !h.canReport(t) {
+			h.reportAll()
+		}
+		if t := h.s.Task(cellID); t != nil && h.canReport(t) {
+			h.report(t)
+		}
+	}
+	h.request(h.code(h.freshID(), oneOf(h, "reader", x.Group...)))
+}
+
+// runLoop begins, continues or resumes a loop.
+func (h *history) runLoop(id string) bool {
+	c := &OpenStep{ID: id, Group: h.group(id), Rounds: uint64(1 + h.roll("rounds", 3))}
+	for _, name := range c.Group { // the client refuses two loops in one namespace
+		if _, loops := h.s.StepsIn(name); slices.ContainsFunc(loops, func(other string) bool { return other != id }) {
+			return false
+		}
+	}
+	c.Task = h.code("", c.Group[0])
+	c.Task.Namespace = ""
+	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {
+		if x.State == Running && !h.uses("repeated loop", 4) {
+			return false
+		}
+		c.Rounds += x.Done
+		c.Resume = h.uses("resumption", 1)
+		if !c.Resume || h.roll("same code", 3) == 0 {
+			c.Task = x.Task
+		}
+	}
+	return h.request(c)
+}
+
+// undo takes a step back, and restores its namespaces.
+func (h *history) undo(id string) bool {
+	for tries := 1; !h.request(&ChangeStep{ID: id, Change: UndoStep}); tries++ {
+		if tries > h.roll("patience", 4) || !h.reportAll() { // no task of the step may run
+			return false
+		}
+	}
+	x := h.s.StepDetails(id, nil)
+	if x == nil {
+		return true
+	}
+	for i, position := range x.Changed {
+		if i == h.roll("last command", 2) && h.uses("killed client", 4) {
+			break
+		}
+		h.request(&Submit{ID: fmt.Sprint(h.freshID(), "-", i), Namespace: x.Group[position], Kind: Restore, Body: UndoBody(id)})
+	}
+	return true
+}

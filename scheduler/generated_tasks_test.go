@@ -1,0 +1,115 @@
+package scheduler_test
+
+import (
+	"slices"
+
+	. "farm/scheduler"
+)
+
+// taskSubject has single tasks, and the changes of namespaces that need no worker.
+var taskSubject = subject{
+	name:     "tasks",
+	features: []string{"submit", "cells", "private task", "transaction"},
+	actions: []action{
+		{"submit", 12, (*history).submit},
+		{"set", 2, func(h *history) bool { return h.request(h.patch(h.freshID(), h.namespace())) }},
+		{"remove a namespace", 1, (*history).dropNamespace},
+		{"restore a namespace", 1, func(h *history) bool { return h.change(Restore, RestoreBody(uint64(1+h.roll("version", 4)))) }},
+		{"fork", 1, func(h *history) bool { return h.change(Fork, ForkBody(oneOf(h, "original", allNamespaces...))) }},
+		{"commit", 1, (*history).commit},
+		{"cancel", 3, onTask((*history).live, func(_ *history, t *TaskRecord) Command { return &Cancel{ID: t.ID} })},
+		{"detach", 1, onTask((*history).live, func(_ *history, t *TaskRecord) Command { return &Detach{ID: t.ID} })},
+		{"end a wait", 1, onTask((*history).live, retryOf)},
+		{"retry", 4, onTask((*history).failed, retryOf)},
+		{"hear", 1, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &Hear{ID: t.ID, Order: t.Order} })},
+		{"remove", 2, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &RemoveTask{ID: t.ID} })},
+		{"purge", 1, onTask((*history).finished, func(_ *history, t *TaskRecord) Command { return &PurgeTask{ID: t.ID} })},
+		{"keep a receipt", 1, func(h *history) bool { return h.request(&KeepReceipt{Key: oneOf(h, "key", "a", "b"), Note: "done"}) }},
+		{"set a queue", 1, (*history).setQueue},
+	},
+}
+
+// onTask returns an action that requests a command for one task of a list.
+func onTask(list func(*history) []*TaskRecord, command func(*history, *TaskRecord) Command) func(*history) bool {
+	return func(h *history) bool {
+		t := h.pickTask(list(h))
+		return t != nil && h.request(command(h, t))
+	}
+}
+
+func retryOf(h *history, t *TaskRecord) Command {
+	return &Retry{ID: t.ID, Request: h.freshID(), Selected: h.uses("retry by a filter", 3)}
+}
+
+func (h *history) submit() bool {
+	c := h.with(h.code(h.taskID(), h.namespaceOrNone()), timeOptions, relationOptions)
+	if h.uses("following task", 8) {
+		c.Follows = oneOf(h, "earlier", "a", "b")
+	}
+	c.Awaited = h.uses("waiting client", 2)
+	if !c.Awaited {
+		h.s.SetDetached(c)
+	}
+	return h.request(c)
+}
+
+func (h *history) patch(id, namespace string) *Submit {
+	d := h.delta()
+	if h.uses("conditional change", 6) {
+		d.Require = []Item{{Key: "v/a", Value: []byte{1}}}
+	}
+	c := &Submit{ID: id, Namespace: namespace, Kind: Patch, Body: d.Encode()}
+	if d.HasChunks() {
+		c.Kind = PatchChunks
+	}
+	return c
+}
+
+func (h *history) change(kind Kind, body []byte) bool {
+	return h.request(&Submit{ID: h.freshID(), Namespace: h.namespace(), Kind: kind, Body: body})
+}
+
+func (h *history) dropNamespace() bool {
+	if h.uses("removal with timers", 2) {
+		return h.change(Drop, []byte{1})
+	}
+	return h.change(Drop, nil)
+}
+
+// commit is the transaction of a client.
+func (h *history) commit() bool {
+	id, name := h.freshID(), h.namespace()
+	if h.uses("reservation", 2) {
+		h.request(Reserve(id, []string{name}))
+	}
+	access := h.accessTo(name)
+	h.meanwhile()
+	return !h.uses("killed client", 4) && h.request(access.CommitTask(id))
+}
+
+// accessTo returns a transaction that reads and changes one namespace.
+func (h *history) accessTo(name string) *Access {
+	write := Write{Namespace: name, Delta: h.delta(), Drop: h.uses("removal in a transaction", 4)}
+	return &Access{Reads: h.stamps([]string{name}), Writes: []Write{write}}
+}
+
+func (h *history) stamps(names []string) (list []Stamp) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		list = append(list, h.s.Stamp(name))
+	}
+	return list
+}
+
+var queueNames = []string{DefaultQueue, "q"}
+
+func (h *history) setQueue() bool {
+	c := &SetQueue{Name: oneOf(h, "name", queueNames...), Paused: new(h.uses("paused queue", 3)),
+		Concurrency: new(uint32(h.roll("limit", 3))), KeyConcurrency: new(uint32(h.roll("limit of keys", 2)))}
+	if h.uses("rate", 3) {
+		c.Rate = &Rate{Count: 1, Period: 2 * second, Burst: 2}
+	}
+	if h.uses("rate of keys", 3) {
+		c.KeyRate = &Rate{Count: 1, Period: 60 * second, Burst: 1}
+	}
+	return h.send(h.tokens["admin"], c)
+}
