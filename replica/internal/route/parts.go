@@ -103,7 +103,8 @@ func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
 
 // chunksOf is leaderChunks for a caller that already knows the leader.
 func (n *Router) chunksOf(leader peers.Peer, forwarded bool) (api.PartsClient, *api.Error) {
-	if forwarded || leader.Address == "" || leader.Address == n.store.APIAddr && !n.store.Leads() {
+	notReadyToLead := leader.Address == n.store.APIAddr && !n.store.Leads()
+	if forwarded || leader.Address == "" || notReadyToLead {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
 	}
 	conn, err := n.peers.Conn(leader)
