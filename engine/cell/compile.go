@@ -95,6 +95,9 @@ type Unit struct {
 	TypeChanges map[string]string
 	Retyped     []string
 	Overwritten []string
+	// DerivedTypes lists those of TypeChanges that change only through another declaration, as
+	// "type Grid [N]int" does with the constant N.
+	DerivedTypes []string
 	// FinalValues lists values that certainly remain in variables after the run.
 	FinalValues []FinalValue
 	// Result is the result's type as users see it, or "" if there is no result.
@@ -150,7 +153,7 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 	}
 	// Lowering modifies the statements, so analyze them before.
 	finalValues := checked.finalValues()
-	retyped, typeChanges := checked.retypedVars()
+	retyped, typeChanges, derived := checked.retypedVars()
 	var overwritten []string
 	if checked.redefines() {
 		overwritten = checked.overwrittenVars()
@@ -160,7 +163,7 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 		return nil, err
 	}
 	u.FinalValues, u.TypeChanges, u.Retyped, u.Overwritten = finalValues, typeChanges, retyped, overwritten
-	u.Unkeepable = unkeepable
+	u.DerivedTypes, u.Unkeepable = derived, unkeepable
 	checked.addRedeclared(u)
 	return u, nil
 }

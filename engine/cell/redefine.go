@@ -13,8 +13,9 @@ import (
 
 // retypedVars lists the existing variables whose types refer to a type that the cell changes. It
 // also returns the positions of these types. A new method signature changes a type as well: the type may no longer
-// implement the interface of a variable that holds it.
-func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]string) {
+// implement the interface of a variable that holds it. derived lists the types that change only through
+// other declarations.
+func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]string, derived []string) {
 	changed := map[types.Object]bool{}
 	typeChanges = map[string]string{}
 	for _, d := range cc.added {
@@ -30,10 +31,13 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 	}
 	for n, pos := range cc.derivedTypes() {
 		changed[cc.pkg.Scope().Lookup(n)] = true
+		if typeChanges[n] == "" {
+			derived = append(derived, n)
+		}
 		typeChanges[n] = cc.c.positionText(pos)
 	}
 	if len(changed) == 0 {
-		return nil, typeChanges
+		return nil, typeChanges, nil
 	}
 	for _, n := range slices.Sorted(maps.Keys(cc.vars)) {
 		_, existing := cc.before.Vars[n]
@@ -47,7 +51,7 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 			vars = append(vars, n)
 		}
 	}
-	return vars, typeChanges
+	return vars, typeChanges, derived
 }
 
 // refersTo reports whether a type refers to one of the given declared types.

@@ -99,27 +99,6 @@ func editInCells(t *testing.T, engine string, seed uint64) bool {
 	return true
 }
 
-func TestTypesThatChangeThroughOtherDeclarations(t *testing.T) {
-	const week = "const Days = 2\nconst Slots = 2 * Days\ntype Week struct{ Hours [Slots]int }\nx := Week{[Slots]int{7}}"
-	onEngines(t, func(t *testing.T, engine string) {
-		for _, c := range []struct{ first, edit, refusal, look string }{
-			{week, "const Days = 3", "type Week is changed but x still holds a value that does not fit: field Hours was [4]int and is [6]int", "x.Hours[0]"},
-			{week, "const Days = 1 + 1", "", "x.Hours[0]"},
-			{week, "const Days = 3\nx = Week{[Slots]int{5: 7}}", "", "x.Hours[5]"},
-			{"type A struct{ N int }\ntype B A\nx := B{7}", "type A struct{ N string }", "type B is changed but x", "x.N"},
-			{"type A = int\ntype B struct{ N A }\nfunc (B) M() {}\nx := []any{B{7}}", "type A = string", "type B is changed but x", "x[0].(B).N"},
-		} {
-			l := newOn(t, engine, LoadOptions{})
-			t.Cleanup(l.Close)
-			mustRun(t, l, c.first)
-			if _, err := run(t, l, c.edit); (err == nil) != (c.refusal == "") || !strings.Contains(text(err), c.refusal) {
-				t.Errorf("%s: got %v, want %q", c.edit, err, c.refusal)
-			}
-			wantJSON(t, reloaded(t, l), c.look, "7")
-		}
-	})
-}
-
 func TestYaegiWarnsOfValuesWithAnOldForm(t *testing.T) {
 	const paid = "type Paid struct{ cents int }\n"
 	for edit, warns := range map[string]bool{

@@ -31,6 +31,8 @@ type tx struct {
 	delta       ns.Delta
 	overwrites  []overwrite
 	submissions *submissions
+	unfit       []string // bystanders whose values do not fit their new types; see leaveUnfit
+	warnings    string   // about them, for a run that commits
 
 	literals bool // the delta adds or removes function literals
 	broken   bool // the engine instance must not be used again
@@ -86,6 +88,9 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 		return res, err
 	}
 	t.reportOldVars(main)
+	if t.warnings != "" {
+		fmt.Fprint(t.live.opt.Stderr, t.warnings)
+	}
 	res.Delta = t.delta
 	return res, nil
 }
@@ -160,6 +165,9 @@ func (t *tx) loadVars(u *unit) error {
 	}
 	for _, v := range u.Vars {
 		if _, again := t.touched[v.Name]; again && !u.newVars[v.Name] {
+			continue
+		}
+		if u.bystanders[v.Name] && slices.Contains(t.unfit, v.Name) {
 			continue
 		}
 		s := t.inst.vars[v.Name]

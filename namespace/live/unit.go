@@ -69,6 +69,9 @@ type unit struct {
 	old       map[string]cell.Var // Redeclared.Old, by the name of the variable
 	changed   map[string]bool     // see changedDecls
 	declares  map[string]bool     // names that its declarations define (f, T, T.M); only for the engine vm
+	// bystanders has the variables that the unit loads only because of its DerivedTypes. Its code cannot
+	// reach them. Loaded.unit sets the field for each run.
+	bystanders map[string]bool
 }
 
 // unit returns the compiled unit for key from the cache, or compiles it. If its variables
@@ -77,6 +80,7 @@ type unit struct {
 func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error) {
 	code := key
 	key.guests, key.source = l.guests.key, cmp.Or(l.guests.nameless, key.source)
+	var reachable *unit // the complete unit without bystanders
 	for {
 		key.extraVars = strings.Join(extra, ",")
 		u := l.units[key]
@@ -96,9 +100,14 @@ func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error
 		}
 		missing, err := l.missingVars(u, needed)
 		if err == nil {
-			missing, err = l.addRetyped(u, needed, missing)
+			missing, err = l.addRetyped(u, needed, missing, u.DerivedTypes)
+		}
+		if err == nil && len(missing) == 0 && reachable == nil && len(u.DerivedTypes) > 0 {
+			reachable = u
+			missing, err = l.addRetyped(u, needed, nil, nil)
 		}
 		if err != nil || len(missing) == 0 {
+			u.bystanders = u.varsBeyond(reachable)
 			return u, err
 		}
 		if i := slices.IndexFunc(missing, func(n string) bool { return slices.Contains(extra, n) }); i >= 0 {

@@ -85,12 +85,7 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 		return p
 	}
 	if d.Kind != now.Kind || (d.Kind == Array && d.Len != now.Len) {
-		if d.Pkg == DeclaredPath {
-			w := typeWriter{known: e.known, descs: e.descs}
-			w.unnamed(d)
-			panic(&ChangedError{DeclaredName(now.ID), "it was " + DeclaredName(w.b.String())})
-		}
-		return nil
+		return e.misfit(d, now)
 	}
 	if d.Kind == Struct {
 		e.matchFields(p, d, now)
@@ -98,13 +93,13 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	if now.Elem != nil {
 		p.Elem = e.plan(d.Elem, now.Elem)
 		if p.Elem == nil {
-			return nil
+			return e.misfit(d, now)
 		}
 	}
 	if now.Key != nil {
 		p.Key = e.plan(d.Key, now.Key)
 		if p.Key == nil {
-			return nil
+			return e.misfit(d, now)
 		}
 	}
 	if d.Name == "" {
@@ -112,6 +107,17 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 		p.reshaped = d.Kind == Struct && p.ID != now.ID
 	}
 	return p
+}
+
+// misfit is the result of plan for a type whose form has changed. It panics with a *ChangedError if
+// the namespace declares the type. Otherwise it returns nil, so that an outer type reports the change.
+func (e *oldTypePlanner) misfit(d *TypeDesc, now *Plan) *Plan {
+	if d.Pkg == DeclaredPath {
+		w := typeWriter{known: e.known, descs: e.descs}
+		w.unnamed(d)
+		panic(&ChangedError{DeclaredName(now.ID), "it was " + DeclaredName(w.b.String())})
+	}
+	return nil
 }
 
 // needsConversion reports whether a program must convert a known type even if the layouts agree.
