@@ -29,7 +29,8 @@ var needed = map[string][]string{
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},
-	"namespace/live only warns of a type that changes through a constant": {"engine/cell.Unit.DerivedTypes"},
+	"namespace/live only warns of a type that changes through a constant":               {"engine/cell.Unit.DerivedTypes"},
+	"package namespace refuses to cut JSON to an old form, and cannot import the codec": {"namespace/value.ChangedLength"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -54,6 +54,11 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if x.isExact() {
 		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
 	}
+	if !x.Unit && !x.Strict && mayHaveOldForm(items, v) {
+		if a, err := x.convertWhole(items, name, v); err != nil || a.data != nil {
+			return a, err
+		}
+	}
 	a, err := x.convert(items, v)
 	mayGrow := isMismatch(err) || (x.Unit && x.Mode == value.Exact)
 	if !mayGrow || headroom.IsRefusal(err) {

@@ -2,6 +2,7 @@ package live
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -116,6 +117,37 @@ func tell(t *testing.T, engine string, story []exchange, notebook, moves bool) {
 			t.Fatalf("%s\nanswers %q, want %q\nprints %q, want %q", x.source, answer, x.answer, &stderr, x.output)
 		}
 	}
+}
+
+func TestSetDoesNotCutJSONToAnOldForm(t *testing.T) {
+	const longer = `{"Cells":[1,2,3],"Unknown":1}`
+	onEngines(t, func(t *testing.T, engine string) {
+		l := newOn(t, engine, LoadOptions{Stderr: &bytes.Buffer{}})
+		defer l.Close()
+		mustRun(t, l, `import ("math/big"; "time")
+const N = 2
+type Row struct { At time.Time; Sum *big.Int; Any any; Err error; F func(); Next *Row; Cells [N]int }
+var u Row`)
+		if _, err := ns.SetJSON(l.Items(), "u", []byte(longer)); err != nil {
+			t.Errorf("a value that fits its type: %v", err)
+		}
+		mustRun(t, l, "const N = 3")
+		_, err := ns.SetJSON(l.Items(), "u", []byte(longer))
+		if !errors.Is(err, ns.ErrBadValue) || !strings.Contains(text(err), `had 2 elements and has 3: first run the cell "var u Row"`) {
+			t.Errorf("a value in an old form: %v", err)
+		}
+		mustRun(t, l, "var u Row")
+		d, err := ns.SetJSON(l.Items(), "u", []byte(longer))
+		if err != nil {
+			t.Fatal(err)
+		}
+		items := l.Items().Clone()
+		d.Apply(items)
+		if err := l.Restore(items); err != nil {
+			t.Fatal(err)
+		}
+		wantJSON(t, l, "u.Cells", "[1,2,3]")
+	})
 }
 
 // Outside the cells of its namespace, a value in an old form is either exact or an error.

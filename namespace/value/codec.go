@@ -77,6 +77,9 @@ func TypeString(data []byte, index int) (s string, err error) { return codec.Typ
 // DeclaredTypes returns the types of the namespace that a unit mentions.
 func DeclaredTypes(data []byte) (names []string, err error) { return codec.DeclaredTypes(data) }
 
+// ChangedLength returns an error if an array in the type t has another length than in an encoded value.
+func ChangedLength(data []byte, t types.Type) *ChangedError { return codec.ChangedLength(data, t) }
+
 // HeldTypes returns the types of the values in the interfaces of a unit, except for those that need an engine.
 func HeldTypes(data []byte) ([]reflect.Type, error) { return codec.HeldTypes(data) }
 
