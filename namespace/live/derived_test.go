@@ -176,7 +176,7 @@ func TestOtherReadersOfAnOldForm(t *testing.T) {
 		mustRun(t, other, "U := 5")
 		source := cell.Replacing("import \"ns/model\"\nmodel.U[0]")
 		_, err := other.Run(t.Context(), ns.Run{Source: source, Imports: map[string]ns.Items{"model": items}})
-		if engine == ns.EngineVM && !strings.Contains(text(err), "namespace model: "+unfit) || err == nil {
+		if err == nil || (engine == ns.EngineVM && !strings.Contains(text(err), "namespace model: "+unfit)) {
 			t.Errorf("an import returns %v", err)
 		}
 		wantJSON(t, other, "U", "5")
