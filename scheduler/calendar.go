@@ -34,10 +34,14 @@ func (s *State) setShift(c *SetShift) Result {
 	if c.Shift == s.Shift {
 		return Result{Code: Duplicate}
 	}
-	if s.pending.redating.by != 0 {
+	switch r := &s.pending.redating; {
+	case r.by == 0:
+		*r = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
+	case s.pause.on && r.behind == 0: // the last correction waits for the end of the pause
+		r.add(s.Shift - c.Shift)
+	default:
 		return refuse(Conflict, "the last correction of the calendar has not reached all tasks yet")
 	}
-	s.pending.redating = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
 	s.Shift = c.Shift
 	if !s.pause.on {
 		s.redateMore()
@@ -54,6 +58,14 @@ type redatingRange struct {
 }
 
 func (r *redatingRange) contains(t *TaskRecord) bool { return r.behind < t.Order && t.Order <= r.upTo }
+
+// add joins a further correction to one that has reached no task yet.
+func (r *redatingRange) add(by int64) {
+	r.by += by
+	if r.by == 0 {
+		*r = redatingRange{}
+	}
+}
 
 // redateMore moves the dates of a portion of the tasks.
 func (s *State) redateMore() {

@@ -315,6 +315,25 @@ func TestCancellationInAPauseExpiresNothing(t *testing.T) {
 	}
 }
 
+// The operator sets a wrong clock right again, so the dates must not follow the first correction alone.
+func TestCorrectionsOfTheCalendarInAPause(t *testing.T) {
+	for _, last := range []int64{0, hour, -hour} {
+		s := newCalendarScene(t, 1)
+		date := s.state.Today() + 30*hour
+		s.submit("timer", "", Timing{At: date, Deadline: date + hour})
+		s.restorePaused()
+		s.do(&SetShift{Shift: 1000 * hour})
+		s.reload()
+		s.do(&SetShift{Shift: last})
+		s.reload()
+		s.do(&EndPause{})
+		x := s.wantState("timer", Queued)
+		if x.NotBefore != date-last || x.Deadline() != date+hour-last {
+			t.Errorf("with the shift %d, the task starts at %d and expires at %d; its date is %d", last, x.NotBefore, x.Deadline(), date)
+		}
+	}
+}
+
 func TestTokensInAPause(t *testing.T) {
 	s := newSecuredState(t)
 	user := s.create(Grant{Name: "user", Role: RoleRun, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
