@@ -126,7 +126,7 @@ groups:
           severity: critical
         annotations:
           summary: "Work in {{ $labels.job }} has stopped: a problem of the kind {{ $labels.kind }}"
-          description: "`farm status` names the tasks, schedule or job, and the remedy."
+          description: "`farm status` names the tasks, schedule, job or pause, and the remedy."
 
       - alert: FarmDataLost
         expr: max by (job) (farm_lost_chunks) > 0
