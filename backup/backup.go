@@ -1,4 +1,5 @@
 // Package backup saves a running farm to a file, and creates new farms from such files.
+// [OpenStopped] saves a farm that no longer starts, from the data folders of its nodes.
 //
 // A backup contains the whole state at one log index. The file is a Zstandard stream, inside an age
 // file if it is encrypted, so the commands zstd and age can read it. All functions stream the data.
@@ -55,25 +56,42 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 // the call. With keys, only the bearers of their secret parts can read it. It returns the same errors as
 // [tasks.Client.OpenBackup] and w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
-	d, err := receive(ctx, c, w, keys)
+	return saveTo(ctx, running{c}, w, keys)
+}
+
+// source is a farm that can be saved.
+type source interface {
+	// open returns the bytes of a backup before compression.
+	open(ctx context.Context) (io.ReadCloser, error)
+	// confirm tells the farm that its backup is complete.
+	confirm(ctx context.Context, d *Description)
+}
+
+func saveTo(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Description, error) {
+	d, err := receive(ctx, from, w, keys)
 	if err == nil {
-		confirm(ctx, c, d)
+		from.confirm(ctx, d)
 	}
 	return d, err
 }
+
+// running is the source of a running farm.
+type running struct{ client *tasks.Client }
+
+func (r running) open(ctx context.Context) (io.ReadCloser, error) { return r.client.OpenBackup(ctx) }
 
 // confirmTimeout limits the wait for a farm that has lost its leader since the backup began.
 const confirmTimeout = 10 * time.Second
 
 // confirm gives the farm the date of a complete backup.
-func confirm(ctx context.Context, c *tasks.Client, d *Description) {
+func (r running) confirm(ctx context.Context, d *Description) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	_ = c.ConfirmBackup(ctx, d.Taken) // the backup is sound all the same, and the farm only reports an older one
+	_ = r.client.ConfirmBackup(ctx, d.Taken) // the backup is sound all the same, and the farm only reports an older one
 }
 
-func receive(ctx context.Context, c *tasks.Client, w io.Writer, keys []AgeKey) (*Description, error) {
-	stream, err := c.OpenBackup(ctx)
+func receive(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Description, error) {
+	stream, err := from.open(ctx)
 	if err != nil {
 		return nil, err
 	}

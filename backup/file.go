@@ -28,6 +28,10 @@ const (
 // SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older backup,
 // when it is complete and on disk. The error is tasks.ErrConflict if path has other content than a backup.
 func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey) (*Description, error) {
+	return saveFile(ctx, running{c}, path, keys)
+}
+
+func saveFile(ctx context.Context, from source, path string, keys []AgeKey) (*Description, error) {
 	if old, err := os.Stat(path); err == nil && !old.Mode().IsRegular() {
 		return nil, fmt.Errorf("%w: %s is not a regular file", tasks.ErrInvalid, path)
 	}
@@ -37,16 +41,20 @@ func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey)
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
-	return saveAs(ctx, c, filepath.Dir(path), keys, func(*Description) string { return path })
+	return saveAs(ctx, from, filepath.Dir(path), keys, func(*Description) string { return path })
 }
 
 // SaveInFolder is SaveFile for a file that is named after the farm and the time. If keep is positive,
 // it then removes the oldest backups of this farm from the folder, so that keep of them remain.
 func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...AgeKey) (d *Description, path string, err error) {
+	return saveInFolder(ctx, running{c}, dir, keep, keys)
+}
+
+func saveInFolder(ctx context.Context, from source, dir string, keep int, keys []AgeKey) (d *Description, path string, err error) {
 	if err := durable.MkdirAll(filepath.Clean(dir)); err != nil {
 		return nil, "", err
 	}
-	d, err = saveAs(ctx, c, dir, keys, func(d *Description) string {
+	d, err = saveAs(ctx, from, dir, keys, func(d *Description) string {
 		path = filepath.Join(dir, d.Cluster+d.Taken.UTC().Format(nameLayout))
 		return path
 	})
@@ -61,7 +69,7 @@ func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, ke
 	return d, path, nil
 }
 
-func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []AgeKey, path func(*Description) string) (*Description, error) {
+func saveAs(ctx context.Context, from source, dir string, keys []AgeKey, path func(*Description) string) (*Description, error) {
 	f, err := os.CreateTemp(dir, partialPrefix)
 	if wrong, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, fmt.Errorf("create a file in %s: %w", dir, wrong.Err)
@@ -69,7 +77,7 @@ func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []AgeKey, pat
 		return nil, err
 	}
 	defer os.Remove(f.Name())
-	d, err := receive(ctx, c, &syncingWriter{file: f}, keys)
+	d, err := receive(ctx, from, &syncingWriter{file: f}, keys)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return nil, err
 	}
@@ -79,7 +87,7 @@ func saveAs(ctx context.Context, c *tasks.Client, dir string, keys []AgeKey, pat
 	if err := durable.SyncFolder(dir); err != nil {
 		return d, err
 	}
-	confirm(ctx, c, d)
+	from.confirm(ctx, d)
 	return d, nil
 }
 

@@ -31,6 +31,8 @@ var needed = map[string][]string{
 	},
 	"namespace/live only warns of a type that changes through a constant":               {"engine/cell.Unit.DerivedTypes"},
 	"package namespace refuses to cut JSON to an old form, and cannot import the codec": {"namespace/value.ChangedLength"},
+	"package backup reads the folders of stopped nodes":                                 {"replica.Salvage", "replica.Salvaged", "replica.ErrSalvage"},
+	"tools try the end of a log without changing the folder":                            {"fsm.Machine.Rehearsal"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -23,7 +23,9 @@
 // program earlier, so these must not fail without the environment.
 //
 // If a disk fails or hangs, the program ends, like any farm node, because the farm cannot guarantee
-// the stored data any more.
+// the stored data any more. It also ends, with exit code 73, if a bug makes farm's scheduler panic. That
+// happens again at each Open, and [farm/backup.OpenStopped] or "farm backup --data" then saves the data.
+// Without a Logger, the reason for such an end goes to standard error.
 package embedded
 
 import (

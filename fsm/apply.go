@@ -1,9 +1,7 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
-	"runtime/debug"
 
 	"github.com/hashicorp/raft"
 
@@ -24,12 +22,12 @@ type Applied struct {
 	Effects     []scheduler.Effect // valid until OnApply returns
 }
 
-// EntryError is the panic value if a committed entry cannot be applied. All replicas have the same
-// entry, so the machine can neither fetch a better copy nor skip it: the process must end.
+// EntryError is the panic value if a committed entry cannot be applied, and MachineOptions.Fatal has
+// returned. All replicas have the same entry, so the machine can neither fetch a better copy nor skip it.
 type EntryError struct {
 	Index   uint64
-	Command int    // position of the command in the entry; -1 if the entry itself cannot be decoded
-	Cause   any    // an error, or the scheduler's panic value
+	Command int    // position of the command in the entry, also 0 for the clock; -1 if the entry cannot be decoded
+	Cause   any    // an error
 	Stack   []byte // stack of the scheduler's panic
 }
 
@@ -38,7 +36,7 @@ func (e *EntryError) Error() string {
 	if e.Command < 0 {
 		return fmt.Sprintf("fsm: cannot decode log entry %d: %v", e.Index, e.Cause)
 	}
-	return fmt.Sprintf("fsm: log entry %d, command %d: the scheduler panicked: %v\n%s", e.Index, e.Command, e.Cause, e.Stack)
+	return fmt.Sprintf("fsm: cannot apply log entry %d: %v\n%s", e.Index, e.Cause, e.Stack)
 }
 
 // Unwrap returns the cause if it is an error.
@@ -78,11 +76,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 func (m *Machine) applyCommands(l *raft.Log) *Response {
 	now, cmds, err := DecodeEntry(l.Data)
 	if err != nil {
-		err = &EntryError{Index: l.Index, Command: -1, Cause: err}
-		if errors.Is(err, ErrNewerFormat) {
-			m.fail(err)
-		}
-		panic(err)
+		m.stopInDecoding(l.Index, err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,25 +96,22 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 
 // step gives the commands of one entry to the scheduler. The caller must hold mu.
 //
-// If the scheduler panics, step stops the machine and panics with an EntryError. Every replica
-// has the same bug at the same entry. To answer the command with an error and continue would keep
-// a half-finished change on all replicas, so the process ends before any part of the entry reaches
-// the disk.
+// If the scheduler panics, step stops the machine. Every replica has the same bug at the same
+// entry. To answer the command with an error and continue would keep a half-finished change on all
+// replicas, so the process ends before any part of the entry reaches the disk or a client.
 func (m *Machine) step(index uint64, now int64, cmds []scheduler.Command) []scheduler.Result {
-	current := 0
+	at := atClock
 	defer func() {
 		if p := recover(); p != nil {
-			err := &EntryError{Index: index, Command: current, Cause: p, Stack: debug.Stack()}
-			if m.recordFailure(err) {
-				close(m.reported)
-			}
-			panic(err)
+			m.stopInStep(p, index, cmds, at)
 		}
 	}()
 	m.state.Advance(now)
+	m.provoke(nil)
 	results := make([]scheduler.Result, len(cmds))
-	for ; current < len(cmds); current++ {
-		results[current] = m.state.Step(cmds[current])
+	for at = range cmds {
+		results[at] = m.state.Step(cmds[at])
+		m.provoke(cmds[at])
 	}
 	return results
 }

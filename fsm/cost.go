@@ -57,8 +57,15 @@ func costOfRecords(g *overlay.Generation) int {
 	return recordCopies*g.Bytes + recordCost*len(g.Records)
 }
 
-// settle writes the scheduler's changed objects to the current generation. The caller must hold mu.
+// settle writes the scheduler's changed objects to the current generation. If the scheduler panics,
+// the machine has failed afterwards. The caller must hold mu.
 func (m *Machine) settle() {
-	m.state.Settle()
+	err := catchPanics("while it stored its changes", func() error {
+		m.state.Settle()
+		return nil
+	})
+	if err != nil {
+		m.fail(err)
+	}
 	m.cost.tasks, m.cost.taskBytes = 0, 0
 }

@@ -31,10 +31,14 @@
 //
 // # Failures
 //
-// The machine never continues after an error that could make its state wrong. It panics if it
-// cannot decode a committed entry or if the scheduler panics. It calls [MachineOptions.Fatal], which ends
-// the process, if the disk reports an error, if a commit hangs, or if a stored record does not
-// match its checksum.
+// The machine never continues after an error that could make its state wrong. It calls
+// [MachineOptions.Fatal], which ends the process, if the disk reports an error, if a commit hangs, or
+// if a stored record does not match its checksum.
+//
+// It does the same if the scheduler panics, or cannot decode a committed entry. That is a bug and no
+// damage, so it has an error and an exit code of its own (package internal/work/bug). The state stays
+// locked until the process has ended, so no reader and no flush sees a part of that entry. Package
+// replica/internal/salvage then saves all earlier entries.
 //
 // The package opens no network connections and proposes no commands. It reads a clock only to
 // decide when to flush.

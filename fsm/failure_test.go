@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +17,7 @@ import (
 
 	"farm/internal/dev/seeds"
 	"farm/internal/wire"
+	"farm/internal/work/bug"
 	"farm/scheduler"
 )
 
@@ -388,7 +388,8 @@ func TestDamagedEntry(t *testing.T) {
 		if m.Applied() != 0 {
 			t.Errorf("%s: the entry counts as applied", name)
 		}
-		if err := m.Close(); err != nil && !errors.Is(err, ErrNewerFormat) {
+		err := m.Close()
+		if _, isBug := errors.AsType[*bug.Error](err); !errors.Is(err, c.want) || isBug == errors.Is(err, ErrNewerFormat) {
 			t.Errorf("%s: close: %v", name, err)
 		}
 	}
@@ -399,46 +400,6 @@ func TestDamagedEntry(t *testing.T) {
 			t.Fatalf("the flip of bit %d went unnoticed", at)
 		}
 	}
-}
-
-// unknownCommand is an unknown command, which makes the scheduler panic.
-type unknownCommand struct{}
-
-func (unknownCommand) AppendTo(b []byte) []byte { return b }
-
-// If the scheduler panics, the machine panics with the position of the command. No part of the
-// entry reaches the disk.
-func TestPanicInStep(t *testing.T) {
-	dir := t.TempDir()
-	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
-	m.ApplyBatch(command(1, submit("a", "")))
-	mustHash(t, m)
-	func() {
-		defer func() {
-			var e *EntryError
-			if err, _ := recover().(error); !errors.As(err, &e) || e.Index != 2 || e.Command != 1 {
-				t.Errorf("panic %v", err)
-			}
-		}()
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.dirty = true
-		m.step(2, 2, []scheduler.Command{submit("half", ""), unknownCommand{}})
-	}()
-	if _, _, err := m.Hash(context.Background()); err == nil {
-		t.Error("Hash succeeds after half an entry was applied")
-	}
-	if err := m.writeGeneration(); err != nil { // as if the flusher had already started
-		t.Error(err)
-	}
-	m.Close()
-	m = mustOpen(t, MachineOptions{Dir: dir})
-	defer mustClose(t, m)
-	m.View(func(s *scheduler.State) {
-		if s.Task("half") != nil || s.Task("a") == nil {
-			t.Error("half an entry reached the disk")
-		}
-	})
 }
 
 // Applying an entry blocks while too many changes wait for the disk. No change is lost.

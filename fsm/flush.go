@@ -80,6 +80,9 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	m.flushCost() // adds the last entry
 	pageBytes = m.cost.pages.bytes
 	m.settle()
+	if m.failed() != nil {
+		return 0, position{}, 0
+	}
 	m.overlay.Freeze()
 	m.cost = costMeter{}
 	m.dirty = false

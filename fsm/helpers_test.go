@@ -55,7 +55,8 @@ var errCrash = errors.New("crashed by the test")
 // crash closes a machine as a crash would: changes that are only in memory are lost.
 func crash(t testingTB, m *Machine) {
 	t.Helper()
-	m.recordFailure(errCrash)
+	m.opts.Fatal = func(error) {}
+	m.fail(errCrash)
 	if err := m.Close(); !errors.Is(err, errCrash) {
 		t.Fatalf("close of a crashed machine: %v", err)
 	}

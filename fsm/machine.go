@@ -18,6 +18,7 @@ import (
 	"farm/internal/base/sys/boltfile"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/run/overlay"
+	"farm/internal/work/bug"
 	"farm/scheduler"
 )
 
@@ -59,7 +60,7 @@ type MachineOptions struct {
 	// Fatal is called once, with an error after which the state is unreliable. It must end the
 	// process, because the machine stops working. It can be called on any goroutine while locks
 	// are held, so it must not call the machine. The default logs the error and exits with
-	// FatalExit.
+	// FatalExit, or with 73 after a panic of the scheduler.
 	Fatal func(error)
 	// The default Logger is slog.Default().
 	Logger *slog.Logger
@@ -84,15 +85,8 @@ func (o *MachineOptions) setDefaults() {
 		o.Logger = slog.Default()
 	}
 	if o.Fatal == nil {
-		log := o.Logger
-		o.Fatal = func(err error) {
-			message := "this node stops, because its state on disk is damaged or cannot be written"
-			if errors.Is(err, ErrNewerFormat) {
-				message = "this version of farm is too old for the cluster: start this node with the same version as the other nodes"
-			}
-			log.Error(message, "error", err)
-			os.Exit(FatalExit)
-		}
+		log, dir := o.Logger, o.Dir
+		o.Fatal = func(err error) { exit(log, dir, err) }
 	}
 }
 
@@ -102,7 +96,7 @@ func (o *MachineOptions) setDefaults() {
 type Machine struct {
 	opts     MachineOptions
 	files    chunkFiles
-	inMemory bool          // see InMemory
+	inMemory bool          // see InMemory and Rehearsal
 	reached  atomic.Uint64 // the state contains all entries up to this index
 
 	applied       progress      // the same index as reached, for callers that wait for it
@@ -143,7 +137,7 @@ type Machine struct {
 }
 
 // Open opens the state in the folder o.Dir, or creates a new one. The error can be ErrLocked,
-// ErrNewerFormat, ErrCorrupt, ErrAddressSpace or an error of the file system.
+// ErrNewerFormat, ErrCorrupt, ErrAddressSpace, a panic of the scheduler or an error of the file system.
 //
 // A write would spread damage of the file's structure, so the machine checks that first. For a large
 // file the check continues after Open has returned: entries are applied, flushes wait, and damage
@@ -214,20 +208,27 @@ func loadState(st *store) (*overlay.Overlay, *scheduler.State, error) {
 	}
 	ov := overlay.New(storedRecords{st})
 	var state *scheduler.State
-	err := catchFaults(st.path, func() (err error) {
+	err := catchPanics("while it loaded the state", func() (err error) {
 		state, err = scheduler.Load(ov)
 		return err
 	})
-	var newer *scheduler.VersionError
-	switch {
-	case errors.As(err, &newer):
-		return nil, nil, fmt.Errorf("fsm: %w: %w", ErrNewerFormat, err)
-	case errors.Is(err, ErrCorrupt):
-		return nil, nil, fmt.Errorf("fsm: load state: %w", err)
-	case err != nil: // the records are intact, but do not fit together
-		return nil, nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	if err != nil {
+		return nil, nil, recordsError(err)
 	}
 	return ov, state, nil
+}
+
+// recordsError converts the error with which the scheduler has refused stored records.
+func recordsError(err error) error {
+	var newer *scheduler.VersionError
+	var panicked *bug.Error
+	switch {
+	case errors.As(err, &newer): // also as the value of a panic, which is no bug then
+		return fmt.Errorf("fsm: %w: %w", ErrNewerFormat, newer)
+	case errors.As(err, &panicked), errors.Is(err, ErrCorrupt):
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrCorrupt, err) // the records are intact, but do not fit together
 }
 
 // removeLeftovers deletes temporary files that a crash left in the data folder. The caller must
@@ -259,23 +260,16 @@ func (m *Machine) publishReached() {
 	m.applied.reach(index)
 }
 
-// fail stops the machine. If it is the first failure, fail calls MachineOptions.Fatal with err.
+// fail stops the machine, so that it writes and applies nothing more. If it is the first failure,
+// fail calls MachineOptions.Fatal with err.
 func (m *Machine) fail(err error) {
-	if m.recordFailure(err) {
-		m.opts.Fatal(err)
-		close(m.reported)
-	}
-}
-
-// recordFailure stops the machine, so that it writes and applies nothing more. It reports whether
-// this is the first failure. If it is, the caller must report the error and then close reported.
-func (m *Machine) recordFailure(err error) bool {
 	if !m.failure.CompareAndSwap(nil, &err) {
-		return false
+		return
 	}
 	m.applied.fail(err)
 	m.flushes.fail(err)
-	return true
+	defer close(m.reported)
+	m.opts.Fatal(err)
 }
 
 func (m *Machine) failed() error {

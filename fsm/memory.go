@@ -16,7 +16,29 @@ func InMemory(onApply func(Applied)) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Machine{opts: MachineOptions{OnApply: onApply}, inMemory: true, reported: make(chan struct{}), overlay: ov, state: state}, nil
+	return inMemory(ov, state, onApply), nil
+}
+
+// Rehearsal returns a second machine that begins with the state on disk, and keeps its own changes in
+// memory. So a tool can try the rest of a log, which may never be committed, without a change of the
+// folder. The second machine has the limits of InMemory, and m must apply nothing while it is in use.
+func (m *Machine) Rehearsal() (*Machine, error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ov, state, err := loadState(m.store)
+	if err != nil {
+		return nil, err
+	}
+	r := inMemory(ov, state, nil)
+	r.pos = m.store.durable.Load().position
+	r.publishReached()
+	return r, nil
+}
+
+// inMemory returns a machine that never flushes. It panics where a node's machine ends the process.
+func inMemory(ov *overlay.Overlay, state *scheduler.State, onApply func(Applied)) *Machine {
+	o := MachineOptions{OnApply: onApply, Fatal: func(error) {}}
+	return &Machine{opts: o, inMemory: true, reported: make(chan struct{}), overlay: ov, state: state}
 }
 
 // compact takes the place of the flushes in a machine in memory. index belongs to the next entry.
@@ -27,5 +49,10 @@ func (m *Machine) compact(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.settle()
-	m.overlay.Compact()
+	if err := m.failed(); err != nil {
+		panic(err)
+	}
+	if m.overlay.Base == nil { // otherwise the deleted records hide those on disk
+		m.overlay.Compact()
+	}
 }

@@ -58,7 +58,7 @@ func (s *store) report(err error) {
 // reportAndPanic reports an error and panics. Reads that cannot return an error use it.
 func (s *store) reportAndPanic(err error) {
 	s.report(err)
-	panic(err)
+	panic(fileFault{err})
 }
 
 // get returns a copy of the value of a record, or nil if the record does not exist.
@@ -178,9 +178,23 @@ func (s *store) scan(prefix, from string, fn func(key string, value func() []byt
 type storedRecords struct{ store *store }
 
 // Get implements overlay.Base.
-func (r storedRecords) Get(key string) []byte { return r.store.get(key) }
+func (r storedRecords) Get(key string) []byte {
+	defer func() { r.store.blameFile(recover()) }()
+	return r.store.get(key)
+}
 
 // Scan implements overlay.Base.
 func (r storedRecords) Scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
-	return r.store.scan(prefix, from, fn)
+	inCaller := false // a panic of fn is no fault of the file
+	defer func() {
+		if !inCaller {
+			r.store.blameFile(recover())
+		}
+	}()
+	return r.store.scan(prefix, from, func(key string, value func() []byte) bool {
+		inCaller = true
+		more := fn(key, value)
+		inCaller = false
+		return more
+	})
 }

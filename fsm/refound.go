@@ -3,7 +3,6 @@ package fsm
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 
@@ -24,7 +23,7 @@ func LoadBackup(ctx context.Context, dir string, h *BackupHeader, snapshot io.Re
 	}
 	if err = m.restoreBackup(h, snapshot); err == nil {
 		m.View(func(s *scheduler.State) {
-			err = catchFaults(stateFile, func() error { return checkBackup(ctx, s, h, m.pos.Applied) })
+			err = catchPanics("while it checked the records of the backup", func() error { return checkBackup(ctx, s, h, m.pos.Applied) })
 		})
 	}
 	if err != nil {
@@ -38,11 +37,8 @@ func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index
 		return badSnapshot("it does not match the header of the backup")
 	}
 	err := s.CheckRecords(ctx.Err)
-	if _, newer := errors.AsType[*scheduler.VersionError](err); newer {
-		return fmt.Errorf("fsm: %w: %w", ErrNewerFormat, err)
-	}
 	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return recordsError(err)
 	}
 	return err
 }
@@ -53,7 +49,11 @@ func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index
 func (m *Machine) Refound(c *scheduler.Refounding, address string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := catchFaults(stateFile, func() error { return m.state.Refound(c) }); err != nil {
+	err := catchPanics("while it prepared the restored farm", func() error {
+		defer m.provoke(nil) // a restore advances the clock too
+		return m.state.Refound(c)
+	})
+	if err != nil {
 		return err
 	}
 	index := m.pos.Applied + 1

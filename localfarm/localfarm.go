@@ -25,6 +25,7 @@ import (
 	"farm/internal/base/sys/platform"
 	"farm/internal/base/sys/timerslack"
 	"farm/internal/credential"
+	"farm/internal/work/bug"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -74,7 +75,7 @@ type ClusterOptions struct {
 	// needs nodes that support feature level 5.
 	BeforeWork func(context.Context, *tasks.Client) error
 	// OnExit, if set, is called in a new goroutine when a node of the started farm ends unexpectedly. The error
-	// contains the exit status and the end of the log.
+	// contains the exit status and the end of the log. After exit status 73, a restart would fail again.
 	OnExit func(i int, err error)
 }
 
@@ -343,6 +344,11 @@ func (p *nodeProcess) hasExited() bool {
 }
 
 func (c *Cluster) exitError(i int, p *nodeProcess) error {
+	if p.cmd.ProcessState.ExitCode() == bug.ExitCode {
+		remedy := fmt.Sprintf(`a restart would fail again: save the stopped farm with "farm backup --data %s farm.backup", `+
+			`move that folder away, and run "farm restore --paused --dir %[1]s farm.backup"`, c.opt.Dir)
+		return fmt.Errorf("node %s ended: %w%s\n%s", c.nodes[i].ID, bug.ErrExit, c.logTail(i), remedy)
+	}
 	how := "exit status 0"
 	if p.err != nil {
 		how = p.err.Error()

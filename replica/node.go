@@ -94,7 +94,8 @@ type Node struct {
 // Start starts a node. It returns when the node is a member of a cluster and serves calls. ctx
 // limits only the start. The error can be ErrConfig, ErrLimits, ErrDataInUse, ErrNodeID,
 // ErrJoin, ErrRemoved, ErrOutdated, ErrNewerFormat, or an error of the disk or network. After
-// the start, an error of the disk ends the process.
+// the start, an error of the disk ends the process. So does a panic of the scheduler at a log entry,
+// even during the start.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/route"
+	"farm/replica/internal/salvage"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
 	"farm/replica/internal/store"
@@ -93,6 +94,8 @@ var (
 	// ErrRecover means that Recover has changed nothing, for example because another member still
 	// answers.
 	ErrRecover = membership.ErrRecover
+	// ErrSalvage means that the folders of Salvage do not fit together, or lack chunks.
+	ErrSalvage = salvage.ErrRefused
 )
 
 // NodeToken returns a token with the key of the node in a data folder. The token has all rights
@@ -114,8 +117,9 @@ type Verified struct {
 // Verify checks the data folder of a node that is not running. It opens everything that Start
 // opens, and returns an error for every folder that Start would refuse. It also reads every
 // record of the state, every chunk in a file and every entry of the log. If the log still has its first entry, Verify
-// replays it and compares the states. The error can be ErrNoNode, ErrReplay, ErrDataInUse,
-// ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, or the error of ctx.
+// replays it and compares the states. Finally it tries the entries that the state lacks, in memory. The error
+// can be ErrNoNode, ErrReplay, ErrDataInUse, ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, a panic of
+// the scheduler, or the error of ctx.
 func Verify(ctx context.Context, dir string) (*Verified, error) {
 	v, err := folder.Verify(ctx, dir)
 	return (*Verified)(v), err
@@ -131,6 +135,14 @@ func Verify(ctx context.Context, dir string) (*Verified, error) {
 func Recover(ctx context.Context, dir string, lost []string) error {
 	return membership.Recover(ctx, dir, lost)
 }
+
+// Salvaged is the result of Salvage.
+type Salvaged = salvage.Farm
+
+// Salvage reads the data folders of stopped nodes for a backup, and changes none of them. It replays
+// their log up to the first entry at which the scheduler panics. The caller must close the result.
+// The error can be ErrSalvage, or an error of Verify.
+func Salvage(ctx context.Context, dirs []string) (*Salvaged, error) { return salvage.Open(ctx, dirs) }
 
 // DivergedExit is the exit code of a node whose state differs from the state of most members.
 const DivergedExit = membership.DivergedExit

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/console"
+	"farm/internal/work/bug"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"
@@ -36,13 +38,23 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	code := exitCode(ctx, err)
 	if err != nil && !errors.Is(err, cmdline.ErrSilent) && code != cmdline.ExitNoReader {
-		if code == cmdline.ExitInterrupted {
-			a.io.Message("interrupted")
-		} else {
-			a.io.Message("%s", err)
-		}
+		a.printError(code, err)
 	}
 	return code
+}
+
+// printError prints the error that ends a command with an exit code.
+func (a *app) printError(code int, err error) {
+	panicked, isBug := errors.AsType[*bug.Error](err)
+	switch {
+	case code == cmdline.ExitInterrupted:
+		a.io.Message("interrupted")
+	case isBug:
+		fmt.Fprintln(a.io.Err, panicked.Report())
+		a.io.Message("%s. %s", err, panicked.Remedy())
+	default:
+		a.io.Message("%s", err)
+	}
 }
 
 // exitCode returns the exit code of a command that ended with err.
@@ -50,6 +62,7 @@ func exitCode(ctx context.Context, err error) int {
 	var wrong *cmdline.UsageError
 	var unknownTopic cli.ExitCoder // the library returns it for "farm help" with an unknown verb
 	var task *tasks.TaskError
+	var panicked *bug.Error
 	is := func(targets ...error) bool {
 		for _, t := range targets {
 			if errors.Is(err, t) {
@@ -65,6 +78,8 @@ func exitCode(ctx context.Context, err error) int {
 		return cmdline.ExitInterrupted
 	case errors.Is(err, console.ErrOutput) && errors.Is(err, syscall.EPIPE):
 		return cmdline.ExitNoReader
+	case errors.As(err, &panicked):
+		return bug.ExitCode
 	case errors.As(err, &wrong), errors.As(err, &unknownTopic), is(tasks.ErrInvalid, console.ErrTemplate, replica.ErrConfig, replica.ErrNodeID):
 		return cmdline.ExitUsage
 	case errors.As(err, &task):
@@ -74,7 +89,7 @@ func exitCode(ctx context.Context, err error) int {
 		return cmdline.ExitFailed
 	case is(tasks.ErrUnavailable, tasks.ErrTimeout, replica.ErrJoin, localfarm.ErrNotRunning):
 		return cmdline.ExitUnreachable
-	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
+	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrSalvage, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
 		namespace.ErrNotExport, namespace.ErrNewerExport, namespace.ErrCorrupt), isRefusal(err):
 		return cmdline.ExitRefused
 	}

@@ -49,6 +49,7 @@ func TestBackupUsage(t *testing.T) {
 		"backup --key AGE-SECRET-KEY-1 f": "into a file",
 		"backup --keep 0 d":               "at least 1",
 		"backup --json -":                 "standard output",
+		"backup --data a, f":              "empty name",
 		"restore --data= -":               "is empty",
 		"restore --ns a --data d -":       "either",
 		"restore --keep-tokens -":         "needs --data",

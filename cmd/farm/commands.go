@@ -52,7 +52,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		cluster.Commands(a.io, a.farm),
 		node.Commands(a.io, versionText(), cluster.NodeCommands(a.io, a.farm), cluster.WorkerCommands(a.io, a.farm)),
 		dev.Commands(a.io, a.farm),
-		backup.Commands(a.io, a.farm),
+		backup.Commands(a.io, a.farm, versionText()),
 		access.Commands(a.io, a.farm),
 		selftest.Commands(a.io),
 		manual.Commands(a.io, tree),

@@ -86,7 +86,7 @@ var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
 	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/group", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/source", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
-	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay"}},
+	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay", "internal/work/bug"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
 	{pkg: "replica/internal/copies", uses: nodePart("store", "raftstore", "peers", "folder")},
@@ -127,7 +127,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/front/...", "internal/tables/...",
-		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox"}},
+		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox", "scheduler"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all

@@ -49,10 +49,7 @@ func Open(dir, id string, fileSystem func(dir string) (free, size uint64, err er
 
 // OpenUsed locks the data folder of a node that does not run. The error can be ErrNoNode.
 func OpenUsed(dir string) (*Folder, error) {
-	me, err := readIdentity(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %w", ErrNoNode, err)
-	}
+	me, err := readUsedIdentity(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -56,6 +56,23 @@ func readIdentity(dir string) (me identity, err error) {
 	return me, nil
 }
 
+// readUsedIdentity is readIdentity for a folder that must have one. The error can be ErrNoNode.
+func readUsedIdentity(dir string) (identity, error) {
+	me, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return me, fmt.Errorf("%w: %w", ErrNoNode, err)
+	}
+	return me, err
+}
+
+// Outdated reports whether the node has started from another copy of the folder, given its newest
+// start in the replicated state.
+func (s Starts) Outdated(newest scheduler.Start) bool {
+	known := max(s.Recorded.Number, s.Pending.Number)
+	isOwn := newest == s.Recorded || newest == s.Pending
+	return newest.Number > known || (newest.Number == known && !isOwn)
+}
+
 // loadIdentity returns the identity in a data folder. If there is none, it creates one with the
 // given ID, or with a random ID.
 func loadIdentity(dir, id string) (identity, error) {

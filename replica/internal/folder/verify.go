@@ -1,6 +1,7 @@
 package folder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/fsm"
-	"farm/replica/consensus"
 	"farm/replica/internal/security"
-	"farm/scheduler"
 )
 
 // ErrReplay means that replaying the log leads to a different state.
@@ -26,9 +25,6 @@ type Verified struct {
 	Replayed      bool
 	LackingChunks uint64
 }
-
-// replayBatch is the number of log entries that are applied at a time.
-const replayBatch = 64
 
 // Verify checks the data folder of a node that is not running, as replica.Verify describes.
 func Verify(ctx context.Context, dir string) (v *Verified, err error) {
@@ -65,50 +61,36 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, again.Close()) }()
-	err = v.read(ctx, f.RaftDir(), m.Snapshots(), again)
-	if chained, _ := m.Chain(); errors.Is(err, consensus.ErrNoLog) && (v.Applied == 0 || chained == 0 && wasRestored(m)) {
-		return v, nil // the node died during its first start, or has not started since a restore
-	}
-	if err != nil || !v.Replayed {
+	defer func() { err = cmp.Or(err, again.Close()) }() // Close repeats the failure of an entry
+	if err := v.read(ctx, f.RaftDir(), m, again); err != nil {
 		return v, err
 	}
-	return v, v.compare(ctx, m, again)
-}
-
-func wasRestored(m *fsm.Machine) (restored bool) {
-	m.View(func(s *scheduler.State) { restored = s.RestoredFrom() != 0 })
-	return restored
+	if v.Replayed {
+		if err := v.compare(ctx, m, again); err != nil {
+			return v, err
+		}
+	}
+	if err := Rehearse(ctx, f.RaftDir(), m); err != nil {
+		return v, fmt.Errorf("the state after entry %d and the log entries %d to %d match their checksums, but %w", v.Applied, v.First, v.Last, err)
+	}
+	return v, nil
 }
 
 // read reads the whole log. It applies the entries that the state contains to again, if none is
 // missing.
-func (v *Verified) read(ctx context.Context, dir string, state raft.SnapshotStore, again *fsm.Machine) error {
-	var batch []*raft.Log
-	apply := func() {
-		again.ApplyBatch(batch)
-		batch = batch[:0]
-	}
-	err := consensus.Check(dir, state, func(l *raft.Log) error {
+func (v *Verified) read(ctx context.Context, dir string, m, again *fsm.Machine) error {
+	err := eachEntry(ctx, dir, m, func(l *raft.Log) error {
 		v.Last = l.Index
 		if v.First == 0 {
 			v.First = l.Index
 		}
 		if v.First != 1 || l.Index > v.Applied {
-			return ctx.Err()
+			return nil
 		}
-		batch = append(batch, l)
-		if len(batch) == replayBatch {
-			apply()
-		}
-		return ctx.Err()
+		return Apply(again, l)
 	})
-	if err != nil {
-		return err
-	}
-	apply()
 	v.Replayed = v.First == 1 && v.Last >= v.Applied
-	return nil
+	return err
 }
 
 func (v *Verified) compare(ctx context.Context, m, again *fsm.Machine) error {

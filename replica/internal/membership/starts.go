@@ -55,8 +55,7 @@ func (n *Members) CheckOutdated(ctx context.Context) error {
 		if p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance {
 			running = p.Address
 		}
-		is := readStart(p.Info.Newest)
-		old = old || is.Number > known || is.Number == known && is != n.folder.Starts.Recorded && is != n.folder.Starts.Pending
+		old = old || n.folder.Starts.Outdated(readStart(p.Info.Newest))
 	}
 	if old {
 		return n.outdatedError(running)

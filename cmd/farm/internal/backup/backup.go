@@ -18,28 +18,34 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/usage"
 	"farm/internal/front/view"
+	"farm/tasks"
 )
 
 type actions struct {
-	io   *console.Streams
-	farm *connect.Connector
+	io      *console.Streams
+	farm    *connect.Connector
+	version string
 }
 
-// Commands returns the commands of this package.
-func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
-	a := &actions{streams, farm}
+// Commands returns the commands of this package. version is the version of this build.
+func Commands(streams *console.Streams, farm *connect.Connector, version string) []*cli.Command {
+	a := &actions{io: streams, farm: farm, version: version}
 	return []*cli.Command{a.backupCommand(), a.restoreCommand()}
 }
 
 func (a *actions) backupCommand() *cli.Command {
 	return &cli.Command{
-		Name: "backup", Usage: "save the whole farm to a file while it runs",
-		UsageText: "farm backup [--key KEY] [flags] FILE\nfarm backup --keep N [--key KEY] [flags] FOLDER\nfarm backup VERB [flags] FILE",
+		Name: "backup", Usage: "save the whole farm to a file",
+		UsageText: "farm backup [--key KEY] [flags] FILE\nfarm backup --keep N [--key KEY] [flags] FOLDER\nfarm backup --data DIR,DIR,DIR [--key KEY] [flags] FILE\nfarm backup VERB [flags] FILE",
 		Description: "The backup contains everything that the farm has acknowledged before. It is compressed and has checksums. The " +
 			"file appears when it is complete, and only you can read it. An existing FILE must be a backup or empty. FILE may be - for standard output. In a FOLDER, the " +
-			"file is named after the farm and the time. The command needs a token with the role admin.",
+			"file is named after the farm and the time. The command needs a token with the role admin.\n\n" +
+			"With --data, read the data folders of stopped nodes instead of a running farm, for example after they have ended with exit code 73. " +
+			"The command changes no folder, needs no token, and works on copies in TMPDIR. It replays the log up to the first entry at which the scheduler " +
+			"panics. Give it the folders of all nodes. It warns if they cannot prove that the backup is complete, which takes a majority of the voters.",
 		Subcommands: []*cli.Command{a.backupVerifyCommand(), a.backupKeyCommand()},
 		Flags: cmdline.ClientFlags(
+			&cli.StringSliceFlag{Name: "data", Usage: "read the data `FOLDERS` of stopped nodes, separated by commas, or the folder of a local farm; may be repeated"},
 			&cli.StringSliceFlag{Name: "key", Usage: "encrypt for `KEY`: a public key (age1…) or a file with keys; may be repeated"},
 			&cli.IntFlag{Name: "keep", Usage: "afterwards remove all but the newest `N` backups of this farm from FOLDER"}),
 		Action: func(c *cli.Context) error {
@@ -60,30 +66,62 @@ func (a *actions) backupCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+			if c.IsSet("data") {
+				return a.runStoppedBackup(c, args[0], keys)
+			}
 			a.farm.OnlyReads = true
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return a.runBackup(ctx, conn, c, args[0], keys)
+				d, path, err := a.save(ctx, runningFarm{conn.Client}, c, args[0], keys)
+				if err != nil {
+					return err
+				}
+				return a.printSaved(c, d, jsonBackup(d, path))
 			})
 		},
 	}
 }
 
-func (a *actions) runBackup(ctx context.Context, conn *connect.Connection, c *cli.Context, path string, keys []backup.AgeKey) (err error) {
-	var d *backup.Description
+// saver is a running or stopped farm, with the functions of package backup.
+type saver interface {
+	Save(ctx context.Context, w io.Writer, keys ...backup.AgeKey) (*backup.Description, error)
+	SaveFile(ctx context.Context, path string, keys ...backup.AgeKey) (*backup.Description, error)
+	SaveInFolder(ctx context.Context, dir string, keep int, keys ...backup.AgeKey) (*backup.Description, string, error)
+}
+
+type runningFarm struct{ client *tasks.Client }
+
+func (f runningFarm) Save(ctx context.Context, w io.Writer, keys ...backup.AgeKey) (*backup.Description, error) {
+	return backup.Save(ctx, f.client, w, keys...)
+}
+
+func (f runningFarm) SaveFile(ctx context.Context, path string, keys ...backup.AgeKey) (*backup.Description, error) {
+	return backup.SaveFile(ctx, f.client, path, keys...)
+}
+
+func (f runningFarm) SaveInFolder(ctx context.Context, dir string, keep int, keys ...backup.AgeKey) (*backup.Description, string, error) {
+	return backup.SaveInFolder(ctx, f.client, dir, keep, keys...)
+}
+
+// save writes a backup to the place that the argument names, and returns the name of the file.
+func (a *actions) save(ctx context.Context, farm saver, c *cli.Context, path string, keys []backup.AgeKey) (d *backup.Description, file string, err error) {
 	switch {
 	case path == "-":
-		d, err = backup.Save(ctx, conn.Client, a.io.Out, keys...)
+		d, err = farm.Save(ctx, a.io.Out, keys...)
 		path = "standard output"
 	case c.IsSet("keep") || connect.IsFolder(path) || strings.HasSuffix(path, "/"):
-		d, path, err = backup.SaveInFolder(ctx, conn.Client, path, c.Int("keep"), keys...)
+		d, path, err = farm.SaveInFolder(ctx, path, c.Int("keep"), keys...)
 	default:
-		d, err = backup.SaveFile(ctx, conn.Client, path, keys...)
+		d, err = farm.SaveFile(ctx, path, keys...)
 	}
 	if err != nil {
-		return fmt.Errorf("backup: %w", err)
+		return nil, "", fmt.Errorf("backup: %w", err)
 	}
-	return a.io.PrintObject(c.Bool("json"), jsonBackup(d, path), func() {
-		a.io.Message("saved %s to %s", backupText(d), path)
+	return d, path, nil
+}
+
+func (a *actions) printSaved(c *cli.Context, d *backup.Description, asJSON BackupJSON) error {
+	return a.io.PrintObject(c.Bool("json"), asJSON, func() {
+		a.io.Message("saved %s to %s", backupText(d), asJSON.File)
 		if d.Secured && !d.Encrypted {
 			a.io.Message("the backup contains all data and the key of the farm's authority: keep it secret, or encrypt it with --key")
 		}
@@ -203,6 +241,8 @@ type BackupJSON struct {
 	Encrypted  bool           `json:"encrypted" about:"whether the file is encrypted"`
 	StateBytes int64          `json:"state_bytes" about:"size before compression"`
 	Content    *inventoryJSON `json:"content,omitempty" about:"only for verify and restore: content of the backup"`
+	StoppedAt  uint64         `json:"stopped_at,omitempty" about:"only with --data: log entry at which the scheduler panics, and before which the backup ends"`
+	Doubt      string         `json:"doubt,omitempty" about:"only with --data: the reason why acknowledged changes may be missing"`
 }
 
 type inventoryJSON struct {
@@ -212,7 +252,8 @@ type inventoryJSON struct {
 }
 
 func jsonBackup(d *backup.Description, file string) BackupJSON {
-	return BackupJSON{file, d.Cluster, view.Time(d.Taken), d.Index, d.Level, d.Version, d.Secured, d.Encrypted, d.StateBytes, nil}
+	return BackupJSON{File: file, Cluster: d.Cluster, Taken: view.Time(d.Taken), Index: d.Index, Level: d.Level, Version: d.Version,
+		Secured: d.Secured, Encrypted: d.Encrypted, StateBytes: d.StateBytes}
 }
 
 func jsonInventory(v *backup.Inventory, file string) BackupJSON {

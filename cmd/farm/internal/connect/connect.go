@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -165,7 +166,7 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
 	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}),
-		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs})
+		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs, OnExit: f.tellOfFirstExit()})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}
@@ -183,6 +184,15 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 		conn.local, conn.holds, conn.lacks = true, true, c.LacksByKind()
 	}
 	return conn, err
+}
+
+// tellOfFirstExit returns a function that prints why the first node of a local farm has ended. Nothing
+// restarts these nodes, and the command would otherwise report only that the farm is unreachable.
+func (f *Connector) tellOfFirstExit() func(int, error) {
+	var first sync.Once
+	return func(_ int, err error) {
+		first.Do(func() { f.io.Message("%v", err) })
+	}
 }
 
 // dialOr connects to addrs. After an error it calls release; otherwise closing the

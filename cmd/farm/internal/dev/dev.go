@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/console"
 	"farm/internal/resources/offer"
+	"farm/internal/work/bug"
 	"farm/localfarm"
 	"farm/worker"
 )
@@ -53,7 +54,7 @@ func (a *actions) devCommand() *cli.Command {
 		Usage:     "run a local farm of several nodes in the foreground",
 		UsageText: "farm dev [-n 3] [--dir .farm]",
 		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
-			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it. Tasks that ask for CPUs, " +
+			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it, except after a panic of the scheduler. Tasks that ask for CPUs, " +
 			"memory or other resources run on the first node, because all nodes share this machine.\n\n" +
 			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
 			"It runs programs and commands unless it is --open. On a system without a sandbox, it runs only yours. " +
@@ -166,13 +167,16 @@ func (a *actions) serveDev(ctx context.Context, c *localfarm.Cluster, o *devOpti
 	return group.Wait()
 }
 
-// restartNodes restarts each node that ends unexpectedly, until ctx ends or a restart fails.
+// restartNodes restarts each node that ends unexpectedly, until ctx ends, a restart fails or the scheduler panics.
 func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits <-chan exit) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case e := <-exits:
+			if errors.Is(e.err, bug.ErrExit) { // each node would fail at the same log entry, at each start
+				return e.err
+			}
 			a.io.Message("%v", e.err)
 			if err := cmdline.Sleep(ctx, restartPause); err != nil {
 				return err

@@ -15,7 +15,8 @@ func (a *actions) verifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "check the data folder of a node that does not run", UsageText: "farm verify [--json] DIR",
 		Description: "Read every record of the state and every entry of the log, and compare their checksums. If the log is complete, " +
-			"also replay it and compare the resulting state. Also check each file of a large chunk against its hash.",
+			"also replay it and compare the resulting state. Also check each file of a large chunk against its hash. " +
+			"Finally try the entries that the node has not applied yet. If the scheduler panics at one of them, the exit code is 73.",
 		Flags: cmdline.JSONFlags(),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			return a.verify(c.Context, args[0], c.Bool("json"))

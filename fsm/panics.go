@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"reflect"
+	"runtime/debug"
+
+	"farm/internal/work/bug"
+	"farm/scheduler"
+)
+
+// Two kinds of panic pass through the scheduler, and they need opposite remedies. If the file is
+// damaged, the operator replaces this node. If the scheduler has a bug, a new node would fail in
+// the same way. So each read of the file marks its own panics, and all others count as bugs.
+
+// fileFault is the value of a panic that a read of the state file has caused.
+type fileFault struct{ error }
+
+func (f fileFault) Unwrap() error { return f.error }
+
+// blameFile marks a recovered panic of a read as a fileFault, and continues it. p can be nil.
+func (s *store) blameFile(p any) {
+	switch p.(type) {
+	case nil:
+	case fileFault:
+		panic(p)
+	default: // bbolt panics if the file is damaged
+		s.reportAndPanic(fmt.Errorf("%w: file %s: %v", ErrCorrupt, s.path, p))
+	}
+}
+
+// explainPanic returns the error for a recovered panic of the scheduler: the error of the file, or
+// a *bug.Error. during continues the sentence "the scheduler panicked". entry can be 0.
+func explainPanic(p any, during string, entry uint64) error {
+	if fault, ofFile := p.(fileFault); ofFile {
+		return fault.error
+	}
+	return &bug.Error{What: "the scheduler panicked " + during, Entry: entry, Cause: p, Stack: debug.Stack()}
+}
+
+// catchPanics calls fn, which runs the scheduler outside a log entry. If fn panics, catchPanics
+// returns the error of explainPanic.
+func catchPanics(during string, fn func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			err = explainPanic(p, during, 0)
+		}
+	}()
+	return fn()
+}
+
+// atClock is the position in an entry before its first command.
+const atClock = -1
+
+// describePosition names a command of an entry, or the clock.
+func describePosition(index uint64, cmds []scheduler.Command, at int) string {
+	if at == atClock {
+		return fmt.Sprintf("in log entry %d, while it advanced the clock", index)
+	}
+	c := cmds[at]
+	if as, hasToken := c.(*scheduler.As); hasToken {
+		c = as.Command
+	}
+	name := reflect.Indirect(reflect.ValueOf(c)).Type().Name()
+	return fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
+}
+
+// provoke passes a point of an entry to the tests of bugs. c is nil for the clock.
+func (m *Machine) provoke(c scheduler.Command) {
+	if bug.Provoke != nil {
+		bug.Provoke(m.state, c)
+	}
+}
+
+// stopInStep stops the machine after a recovered panic at a position of an entry. The caller must
+// hold mu. So the process ends before a reader or the flusher can see the half-applied entry.
+func (m *Machine) stopInStep(p any, index uint64, cmds []scheduler.Command, at int) {
+	err := explainPanic(p, describePosition(index, cmds, at), index)
+	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
+}
+
+// stopInDecoding stops the machine at an entry that DecodeEntry has refused. The log has checked the
+// entry's seal, so the leader has proposed these very bytes.
+func (m *Machine) stopInDecoding(index uint64, cause error) {
+	entry := &EntryError{Index: index, Command: -1, Cause: cause}
+	if errors.Is(cause, ErrNewerFormat) {
+		m.stopAt(entry, entry)
+	}
+	what := fmt.Sprintf("the scheduler cannot decode log entry %d", index)
+	entry.Cause = &bug.Error{What: what, Entry: index, Cause: cause}
+	m.stopAt(entry, entry.Unwrap())
+}
+
+// stopAt passes a reason to MachineOptions.Fatal, and panics if that returns.
+func (m *Machine) stopAt(entry *EntryError, reason error) {
+	m.fail(reason)
+	<-m.reported // an earlier failure can be ending the process
+	panic(entry)
+}
+
+// exit is the default of MachineOptions.Fatal for the machine in a data folder.
+func exit(log *slog.Logger, dir string, err error) {
+	if !log.Enabled(context.Background(), slog.LevelError) { // as in an embedded farm, whose program must not end silently
+		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	}
+	if errors.Is(err, ErrNewerFormat) {
+		log.Error("this version of farm is too old for the cluster: start this node with the same version as the other nodes", "error", err)
+		os.Exit(FatalExit)
+	}
+	b, isBug := errors.AsType[*bug.Error](err)
+	if !isBug {
+		log.Error("this node stops, because its state on disk is damaged or cannot be written", "error", err)
+		os.Exit(FatalExit)
+	}
+	report, unsaved := b.Save(dir)
+	if unsaved != nil {
+		report = b.Report()
+	}
+	log.Error("this node stops, because "+b.Error()+". "+b.Remedy(), "report", report)
+	os.Exit(bug.ExitCode)
+}

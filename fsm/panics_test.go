@@ -1,0 +1,151 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"farm/internal/run/overlay"
+	"farm/internal/work/bug"
+	"farm/scheduler"
+)
+
+// wantBug checks that an error is a panic of the scheduler, and no damage.
+func wantBug(t *testing.T, err error, entry uint64, text string) {
+	t.Helper()
+	b, isBug := errors.AsType[*bug.Error](err)
+	if !isBug || errors.Is(err, ErrCorrupt) {
+		t.Fatalf("got %v, want a bug", err)
+	}
+	if b.Entry != entry || !strings.HasPrefix(b.Error(), text) || !bytes.Contains(b.Stack, []byte("panic(")) {
+		t.Errorf("got entry %d: %s\nwant entry %d: %s", b.Entry, b.Report(), entry, text)
+	}
+}
+
+// The process ends while the state is locked, and no part of the entry reaches the disk.
+func TestPanicInStep(t *testing.T) {
+	t.Cleanup(func() { bug.Provoke = nil })
+	for skipped, want := range map[int]string{
+		0: "the scheduler panicked in log entry 2, while it advanced the clock: two lines",
+		2: "the scheduler panicked in log entry 2, at command 2 of 3 (Cancel): two lines",
+	} {
+		bug.Provoke = nil
+		dir := t.TempDir()
+		var m *Machine
+		var fatal error
+		m = mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never, Fatal: func(err error) {
+			fatal = err
+			if m.mu.TryRLock() {
+				m.mu.RUnlock()
+				t.Error("a reader can see half an entry")
+			}
+		}})
+		m.ApplyBatch(command(1, submit("a", "")))
+		mustHash(t, m)
+		m.dirty = true
+		bug.Provoke = func(_, _ any) {
+			skipped--
+			if skipped < 0 {
+				panic("two\nlines")
+			}
+		}
+		func() {
+			defer func() {
+				if e, _ := recover().(*EntryError); e == nil || e.Index != 2 {
+					t.Errorf("panic %v", e)
+				}
+			}()
+			m.ApplyBatch(command(2, submit("half", ""), scheduler.WithToken("ann", &scheduler.Cancel{ID: "a"}), &scheduler.Tick{}))
+		}()
+		wantBug(t, fatal, 2, want)
+		if _, _, err := m.Hash(t.Context()); err == nil {
+			t.Error("Hash succeeds after half an entry was applied")
+		}
+		if err := m.writeGeneration(); err != nil { // as if the flusher had already started
+			t.Error(err)
+		}
+		m.Close()
+		m = mustOpen(t, MachineOptions{Dir: dir})
+		m.View(func(s *scheduler.State) {
+			if s.Task("half") != nil || s.Task("a") == nil {
+				t.Error("half an entry reached the disk")
+			}
+		})
+		mustClose(t, m)
+	}
+}
+
+// A panic belongs to the code that has raised it, also in the middle of a scan.
+func TestPanicsOfTheFileAndOfTheScheduler(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: writeMarkedState(t), FlushEvery: never, Fatal: func(error) {}})
+	defer m.Close()
+	scan := func(visit func(string, []byte) bool) error {
+		return catchPanics("while it loaded the state", func() error {
+			m.overlay.Scan("q/", "", visit)
+			return nil
+		})
+	}
+	wantBug(t, scan(func(string, []byte) bool { panic("no") }), 0, "the scheduler panicked while it loaded the state: no")
+	if err := m.failed(); err != nil {
+		t.Fatalf("the file got the blame: %v", err)
+	}
+
+	r := m.store.acquire()
+	r.tx.Rollback() // bbolt panics at the next use of this reader
+	m.store.release(r)
+	get := func() error {
+		m.overlay.Get("q/live")
+		return nil
+	}
+	for _, err := range []error{scan(func(string, []byte) bool { return true }), catchPanics("in a test", get), m.failed()} {
+		if _, isBug := errors.AsType[*bug.Error](err); isBug || !errors.Is(err, ErrCorrupt) {
+			t.Errorf("a panic of bbolt: %v", err)
+		}
+	}
+}
+
+// A record with a correct checksum is as the scheduler has written it, so its panic is no damage.
+func TestPanicAtARecordOfABackup(t *testing.T) {
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
+	defer mustClose(t, m)
+	m.overlay.Put("i/sales/total", []byte{2}) // the format of an item with chunks, and nothing else
+	m.ApplyBatch(command(1, submit("a", "")))
+	h, snapshot, err := m.OpenBackup(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer snapshot.Close()
+	_, err = LoadBackup(t.Context(), t.TempDir(), h, snapshot)
+	wantBug(t, err, 0, "the scheduler panicked while it checked the records of the backup")
+}
+
+func TestRehearsal(t *testing.T) {
+	dir := writeMarkedState(t)
+	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
+	before, err := os.ReadFile(filepath.Join(dir, stateFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := m.Rehearsal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.ApplyBatch(command(1, submit("again", ""))) // the state has this entry
+	r.ApplyBatch(command(2, &scheduler.Cancel{ID: "live"}))
+	r.ApplyBatch(command(overlay.CompactEvery, submit("new", "")))
+	r.View(func(s *scheduler.State) {
+		if s.Task("again") != nil || s.Task("new") == nil || s.Task("live").State != scheduler.Cancelled {
+			t.Error("the rehearsal does not continue the state")
+		}
+	})
+	if r.overlay.Get("q/live") != nil {
+		t.Error("a deleted record has returned from the file")
+	}
+	mustClose(t, m)
+	if after, err := os.ReadFile(filepath.Join(dir, stateFile)); err != nil || !bytes.Equal(before, after) {
+		t.Errorf("the file has changed: %v", err)
+	}
+}

@@ -1,0 +1,153 @@
+package salvage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/hashicorp/raft"
+
+	"farm/fsm"
+	"farm/internal/chunk/chunkdir"
+	"farm/internal/work/bug"
+	"farm/replica/internal/folder"
+	"farm/scheduler"
+)
+
+// ErrRefused means that the folders do not fit together, or lack chunks.
+var ErrRefused = errors.New("these folders give no backup")
+
+// Farm is the state that the folders of stopped nodes lead to. Its folders stay locked until Close.
+type Farm struct {
+	// Panic has stopped the replay before the end of the log. It is nil if all entries were applied.
+	Panic *bug.Error
+	// Doubt is the reason why acknowledged changes may be missing. It is empty if none can be.
+	Doubt string
+
+	scratch string
+	members []*member
+	machine *fsm.Machine
+}
+
+// Open reads data folders, and replays their log.
+func Open(ctx context.Context, dirs []string) (*Farm, error) {
+	if len(dirs) == 0 {
+		return nil, fmt.Errorf("%w: there are none", ErrRefused)
+	}
+	scratch, err := os.MkdirTemp("", "farm-backup-")
+	if err != nil {
+		return nil, err
+	}
+	f := &Farm{scratch: scratch}
+	if err := f.load(ctx, dirs); err != nil {
+		_ = f.Close() // it would repeat a failure of the machine
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *Farm) load(ctx context.Context, dirs []string) error {
+	var chunks chunkDirs
+	for i, dir := range dirs { // all locks come first, so that a running node is refused at once
+		data, err := folder.OpenReadOnly(dir)
+		if err != nil {
+			return fmt.Errorf("%s: %w", dir, err)
+		}
+		f.members = append(f.members, &member{ReadOnly: data, scratch: filepath.Join(f.scratch, strconv.Itoa(i))})
+		chunks = append(chunks, chunkdir.In(dir))
+	}
+	base, err := f.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	newest, err := chooseLog(f.members)
+	if err != nil {
+		return err
+	}
+	if f.machine, err = openMachine(base.scratch, chunks); err == nil {
+		err = f.machine.Verify(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", base.Dir, err)
+	}
+	replayed := base.state.index
+	if newest.last().index > replayed {
+		if replayed, err = f.replay(ctx, newest); err != nil {
+			return fmt.Errorf("replay the log of %s: %w", newest.Dir, err)
+		}
+	}
+	founded := false
+	f.machine.View(func(s *scheduler.State) {
+		founded = s.Cluster() != ""
+		f.Doubt = doubt(f.members, newest, s, replayed)
+	})
+	if !founded {
+		return fmt.Errorf("%w: their nodes have stopped before they had a farm", ErrRefused)
+	}
+	return chunks.check(ctx, f.machine)
+}
+
+// inspect reads all folders, and returns the member with the most advanced state. It keeps only the
+// copy of that state, because a state can be large.
+func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
+	for _, m := range f.members {
+		if err := m.inspect(ctx); err != nil {
+			return nil, fmt.Errorf("%s: %w", m.Dir, err)
+		}
+		behind := m
+		if base == nil || m.state.index > base.state.index {
+			base, behind = m, base
+		}
+		if behind != nil {
+			os.Remove(filepath.Join(behind.scratch, stateFile))
+		}
+	}
+	return base, nil
+}
+
+// replay applies the rest of a member's log, up to the first entry that panics. It returns the index
+// of the last entry that it has applied.
+//
+// A panic leaves half of an entry in the machine, which then stores nothing more. So a rehearsal
+// finds that entry first.
+func (f *Farm) replay(ctx context.Context, from *member) (last uint64, err error) {
+	last = from.last().index
+	err = folder.Rehearse(ctx, from.logDir(), f.machine)
+	if panicked, isBug := errors.AsType[*bug.Error](err); isBug && panicked.Entry > 0 {
+		f.Panic, last = panicked, panicked.Entry-1
+	} else if err != nil {
+		return 0, err
+	}
+	return last, folder.EachPending(ctx, from.logDir(), f.machine, func(l *raft.Log) error {
+		if l.Index > last {
+			return nil
+		}
+		return folder.Apply(f.machine, l)
+	})
+}
+
+// OpenBackup is like fsm.Machine.OpenBackup. The time in the header is that of the last entry.
+func (f *Farm) OpenBackup(ctx context.Context) (*fsm.BackupHeader, io.ReadCloser, error) {
+	h, snapshot, err := f.machine.OpenBackup(ctx)
+	if err == nil {
+		f.machine.View(func(s *scheduler.State) { h.Taken = s.Today() })
+	}
+	return h, snapshot, err
+}
+
+// Close removes the copies, and unlocks the folders.
+func (f *Farm) Close() (err error) {
+	if f.machine != nil {
+		err = f.machine.Close()
+	}
+	for _, m := range f.members {
+		err = cmp.Or(err, m.Close())
+	}
+	f.members = nil
+	return cmp.Or(err, os.RemoveAll(f.scratch))
+}
