@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"farm/internal/credential"
+	"farm/internal/work/bug"
 	"farm/worker"
 )
 
@@ -18,6 +19,7 @@ func TestMain(m *testing.M) {
 		serveHandlers(addr)
 	}
 	if os.Getenv(farmEnv) != "" {
+		bug.Provoke = schedulerBugs[os.Getenv(bugEnv)]
 		main()
 	}
 	// Commands must not find the farm at which the user is logged in.
