@@ -63,12 +63,14 @@ func TestOpenWorkAcrossAnUpgrade(t *testing.T) {
 		name := fmt.Sprint("led", leader)
 		begin(name)
 		finish(name, func(w changedWork) string { return w.before })
+		m.mustFail("feature level 10", "restore", "--unpause") // its command would stop the old nodes
 	}
 	begin("open")
 	m.beginStandingLoop()
 	m.checkLevelHeld()
 
 	m.upgradeAll()
+	m.mustRun("restore", "--unpause")
 	finish("open", func(w changedWork) string { return w.across })
 	m.mustRun("task", "wait", "trade")
 	m.expect("trader0", "Replies", "2")

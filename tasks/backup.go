@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 )
 
@@ -63,6 +64,10 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 // paused. Unpause needs the role admin, and does nothing if the farm is not paused. The error is
 // ErrInvalid below feature level 10.
 func (c *Client) Unpause(ctx context.Context) error {
+	// The leader of an earlier release does not know the call, and could not name the level.
+	if err := c.conn.Require(ctx, feature.PausedRestores); err != nil {
+		return fmt.Errorf("end the pause: %w", err)
+	}
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Unpause{Unpause: &api.Unpause{}}}, false); err != nil {
 		return fmt.Errorf("end the pause: %w", err)
 	}
