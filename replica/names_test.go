@@ -3,7 +3,9 @@ package replica
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
@@ -320,6 +323,53 @@ func TestNewNodeIsReadyWhenItVotes(t *testing.T) {
 			t.Error("the node is ready, but does not vote")
 		}
 	})
+}
+
+// balance gives each connection to an address to the next of the backends, until the test ends.
+func balance(t *testing.T, address string, backends []string) {
+	l, err := hosts.Listen(address)
+	noError(t, err)
+	t.Cleanup(func() { l.Close() })
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		to.Close()
+	}
+	go func() {
+		for i := 0; ; i++ {
+			front, err := l.Accept()
+			if err != nil {
+				return
+			}
+			back, err := hosts.Dial(t.Context(), backends[i%len(backends)])
+			if err != nil {
+				front.Close()
+				continue
+			}
+			go pass(front, back)
+			go pass(back, front)
+		}
+	}()
+}
+
+func TestJoinThroughALoadBalancer(t *testing.T) {
+	secret := credential.NewFounder()
+	for name, token := range map[string]*credential.Token{"open": nil, "secured": &secret} {
+		t.Run(name, func(t *testing.T) {
+			faketime.Test(t, func(t *testing.T) {
+				const balancer = "127.0.0.50:7401"
+				c := newNamedCluster(t)
+				for i := range c.cfg {
+					c.cfg[i].Token = token
+				}
+				c.startAll()
+				balance(t, balancer, c.cfg[0].Join)
+				added := c.addNamed("n4")
+				c.cfg[added].Join, c.cfg[added].Token = []string{balancer}, token
+				c.startInBackground(added)()
+				eventually(t, "the new node votes", func() bool { return c.votes(added) })
+			})
+		})
+	}
 }
 
 func TestAdviceAboutTheAdvertisedName(t *testing.T) {

@@ -85,7 +85,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 			if err := n.guard.FetchTrust(ctx, p); err != nil {
 				return false, err
 			}
-			return n.askToJoin(ctx, p.Peer(), me)
+			return n.askToJoin(ctx, n.peers.Locate(ctx, p), me)
 		default:
 			s := consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
 			if !slices.Contains(servers, s) { // two names can lead to one node

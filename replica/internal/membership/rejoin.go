@@ -174,7 +174,7 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 	if leader == nil {
 		for _, p := range found {
 			if p.Err == nil && !n.IsConfigured(me) {
-				_, _ = n.askToJoin(ctx, p.Peer(), me) // without a leader, the node only records the address
+				_, _ = n.askToJoin(ctx, n.peers.Locate(ctx, p), me) // without a leader, the node only records the address
 			}
 		}
 		return fmt.Errorf("%w%s", errNoLeader, noAnswer(silent))
@@ -248,7 +248,7 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 		if p.Err != nil || p.Info.Leader == "" || p.Info.Leader == n.store.ID {
 			continue
 		}
-		leader, members = p.Info, n.askMembers(ctx, p.Peer())
+		leader, members = p.Info, n.askMembers(ctx, n.peers.Locate(ctx, p))
 		if leader.Id != leader.Leader {
 			at := slices.IndexFunc(members, func(m *api.NodeInfo) bool { return m.Id == leader.Leader })
 			if at < 0 {

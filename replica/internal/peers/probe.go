@@ -81,8 +81,19 @@ func (p *Pool) giveBack(addr string, c *credential.Channel) bool {
 	return true
 }
 
-// Peer returns the node that has answered.
-func (p Probe) Peer() Peer { return Peer{p.Info.GetId(), p.Address} }
+// Locate returns the node that has answered a probe, for further calls. The probed address can be
+// a load balancer, which gives each new connection to another node. So Locate prefers the address
+// that the node advertises, if the node answers there.
+func (p *Pool) Locate(ctx context.Context, found Probe) Peer {
+	probed, advertised := Peer{found.Info.GetId(), found.Address}, Peer{found.Info.GetId(), found.Info.GetApi()}
+	if advertised == probed {
+		return probed
+	}
+	if _, err := p.Info(ctx, advertised, false); err != nil {
+		return probed
+	}
+	return advertised
+}
 
 // Foreign reports whether the node belongs to another cluster.
 func (p Probe) Foreign() bool {

@@ -70,7 +70,7 @@ func (n *Guard) FetchTrust(ctx context.Context, p peers.Probe) error {
 	if n.keys.Open() || p.Info.TrustVersion <= n.keys.trust.Load().Version {
 		return nil
 	}
-	c, err := n.peers.Conn(p.Peer())
+	c, err := n.peers.Conn(n.peers.Locate(ctx, p))
 	if err != nil {
 		return err
 	}
