@@ -325,6 +325,18 @@ func TestNewNodeIsReadyWhenItVotes(t *testing.T) {
 	})
 }
 
+func TestFirstProbeOfANewNodeWaitsForItsVote(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := newNamedCluster(t)
+		c.startAll()
+		added := c.addNamed("n4")
+		c.start(added)
+		if !c.nodes[added].ready() {
+			t.Error("a script that asks once after the start finds the node unready")
+		}
+	})
+}
+
 // balance gives each connection to an address to the next of the backends, until the test ends.
 func balance(t *testing.T, address string, backends []string) {
 	l, err := hosts.Listen(address)

@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/replica/consensus"
+	"farm/replica/internal/background"
 	"farm/replica/internal/web"
 )
 
@@ -57,18 +58,30 @@ func (n *Node) HTTP() string { return n.webAddr }
 // tell a follower how far it is behind. Probes need no token, so simultaneous ones share a question.
 //
 // A disruption budget of Kubernetes lets another pod go as soon as this one is ready, so a node must
-// first count for the majority. The leader makes it a voter whether or not it is ready.
+// first count for the majority. The leader makes it a voter whether or not it is ready. That usually
+// takes less than a second, for which a probe waits, because scripts ask right after the start.
 func (n *Node) ready() bool {
 	if !n.serving.Load() {
 		return false
 	}
-	caughtUp, _, _ := n.probes.Do("", func() (any, error) {
+	ready, _, _ := n.probes.Do("", func() (any, error) {
 		ctx, cancel := context.WithTimeout(n.life.Ctx, readyTimeout)
 		defer cancel()
 		goal := n.peers.LeaderApplied(ctx, &n.store.Store)
-		return goal > 0 && n.store.FSM.WaitApplied(ctx, goal) == nil, nil
+		return goal > 0 && n.store.FSM.WaitApplied(ctx, goal) == nil && n.awaitVote(ctx), nil
 	})
-	return caughtUp.(bool) && n.votes()
+	return ready.(bool)
+}
+
+// awaitVote reports whether this node becomes a voter before ctx ends.
+func (n *Node) awaitVote(ctx context.Context) bool {
+	const lookEvery = 20 * time.Millisecond
+	for !n.votes() {
+		if !background.Sleep(ctx, lookEvery) {
+			return false
+		}
+	}
+	return true
 }
 
 // votes reports whether the newest configuration of this node names it as a voter.
