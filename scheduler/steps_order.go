@@ -125,11 +125,12 @@ func (f *latecomers) closeGate(name string, x *stepRecord) {
 }
 
 // admit queues a withheld message behind all other tasks, or makes it a latecomer. In a plain step,
-// it then has the place of its sending. A loop admits its messages in their order, so each gets
-// the last place.
+// its place is then its Order. That differs from stepLink.sent after a retry or a dependency, and
+// only the Order puts it behind the cells of all messages that it must follow. A loop admits its
+// messages in their order, so each gets the last place.
 func (s *State) admit(t *TaskRecord) {
 	s.spend(stepping, t)
-	place := t.link().sent
+	place := t.Order
 	if t.link().inLoop {
 		place = s.Order + 1
 	}
@@ -140,6 +141,7 @@ func (s *State) admit(t *TaskRecord) {
 	s.Order = max(s.Order, place)
 	s.leaveGate(t)
 	s.follow(t, place)
+	s.latecomers.markChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
 
 // endWithholding queues a withheld message or a latecomer behind all other tasks.

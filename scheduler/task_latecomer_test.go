@@ -208,3 +208,32 @@ func (h *routeHistory) finish(t *TaskRecord) *Complete {
 	}
 	return c
 }
+
+// A retried message keeps its old number in its step. With that number as its place, it would stand
+// before a cell whose message it must follow.
+func TestRetriedMessageStaysBehindTheCellOfAnotherStep(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	for _, step := range []string{"a", "b"} {
+		s.do(&OpenStep{ID: step, Group: trio[:2]})
+		s.cell(step, 0)
+		s.do(s.logReport(step+"-0", "c1"))
+	}
+	s.do(&Cancel{ID: "a-0/0"})
+	s.do(&Retry{ID: "a-0/0"})
+	s.cell("a", 1)
+	s.cell("b", 1)
+	s.runAll()
+	s.wantLog("c1", "> a b bc0 ac0")
+}
+
+func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(&OpenStep{ID: "a", Group: trio[:2]})
+	s.cell("a", 0)
+	s.do(s.logReport("a-0", "c1"))
+	s.do(&Cancel{ID: "a-0/0"})
+	s.do(&Retry{ID: "a-0/0"})
+	s.cell("a", 1)
+	s.runAll()
+	s.wantLog("c1", "> a ac0")
+}
