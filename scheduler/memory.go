@@ -204,7 +204,7 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 		if n == nil {
 			return true
 		}
-		return len(n.tasks) > 0 && s.reserveIsUsed()
+		return len(n.tasks)+len(s.latecomers.byLine[name]) > 0 && s.reserveIsUsed()
 	}
 	if c.Namespace != "" && stays(c.Namespace) {
 		return true

@@ -146,7 +146,7 @@ func (s *State) passesBacklog(t *TaskRecord) bool {
 func (s *State) canStartNow(t *TaskRecord) bool {
 	isCrowded := func(name string) bool {
 		n := s.namespaces.get(name)
-		return n != nil && len(n.tasks)-n.running >= shortLine
+		return n != nil && len(n.tasks)-n.running+len(s.latecomers.byLine[name]) >= shortLine
 	}
 	if t.NotBefore != 0 || len(t.timing().After) > 0 || slices.ContainsFunc(t.placeNames(), isCrowded) {
 		return false

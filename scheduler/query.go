@@ -26,11 +26,10 @@ func findTask(live map[string]*TaskRecord, records Records, id string) *TaskReco
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
 // that prefix, it only looks at the one with the first ID.
 func (s *State) TaskWithPrefix(namespace, prefix string) (found *TaskRecord) {
-	if n := s.namespaces.get(namespace); n != nil {
-		for _, t := range n.tasks {
-			if strings.HasPrefix(t.ID, prefix) {
-				return t
-			}
+	hasPrefix := func(t *TaskRecord) bool { return strings.HasPrefix(t.ID, prefix) }
+	for _, list := range [][]*TaskRecord{s.namespaces.getOrEmpty(namespace).tasks, s.latecomers.byLine[namespace]} {
+		if i := slices.IndexFunc(list, hasPrefix); i >= 0 {
+			return list[i]
 		}
 	}
 	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {

@@ -86,16 +86,21 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 		}
 		return refuse(Conflict, "task %s has not ended: wait for it, or cancel it", running[0].ID)
 	}
-	for i := 0; c.Change == UndoStep && i < len(x.group); i++ {
-		if r := s.undoAllowed(x, i); r.Code != OK {
-			return refuse(r.Code, "%s: %s", x.group[i], r.Detail)
+	if c.Change != UndoStep {
+		return Result{Code: OK}
+	}
+	aside := s.latecomers.receiversAside()
+	for i, name := range x.group {
+		if r := s.undoAllowed(x, i, aside[name]); r.Code != OK {
+			return refuse(r.Code, "%s: %s", name, r.Detail)
 		}
 	}
 	return Result{Code: OK}
 }
 
 // undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
-func (s *State) undoAllowed(x *stepRecord, position int) Result {
+// hasAside means that a message to it waits for a loop, and could run between the undo and the restore.
+func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
 	n, flags := s.namespaces.get(x.group[position]), x.parts[position]
 	if flags&partRemoved != 0 {
 		return refuse(Conflict, "the step has removed it with its history, so only a backup has its earlier content")
@@ -104,7 +109,8 @@ func (s *State) undoAllowed(x *stepRecord, position int) Result {
 		return Result{Code: OK}
 	}
 	isOtherWork := func(t *TaskRecord) bool { return s.steps.of(t) != x }
-	if slices.ContainsFunc(n.tasks, isOtherWork) || slices.ContainsFunc(s.latecomers.byLine[n.Name], isOtherWork) {
+	hasLatecomers := hasAside || slices.ContainsFunc(s.latecomers.byLine[n.Name], isOtherWork)
+	if hasLatecomers || slices.ContainsFunc(n.tasks, isOtherWork) {
 		return refuse(Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
 	if !x.isLoop() && flags&cellSucceeded == 0 {

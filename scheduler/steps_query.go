@@ -86,9 +86,10 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	}
 	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
 	v.Changed = s.partsToRestore(x)
-	for i := range x.parts {
+	aside := s.latecomers.receiversAside()
+	for i, name := range x.group {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
-		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i).Detail)
+		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
 		if s.namespaces.wasReset(x, i) {
 			v.Reset = append(v.Reset, i)
 		}

@@ -110,6 +110,15 @@ func (f *latecomers) waitsAside(t *TaskRecord) bool {
 	return !t.sending().ofLoop && f.ofLoops.hasEarlier(t)
 }
 
+// receiversAside is true for the namespaces for which a latecomer waits aside.
+func (f *latecomers) receiversAside() map[string]bool {
+	names := map[string]bool{}
+	for r, list := range f.ofLoops { // only maxima
+		names[r.to] = names[r.to] || slices.ContainsFunc(list, f.waitsAside)
+	}
+	return names
+}
+
 // markChanged lets the first latecomer for a line ask for its turn before the command ends.
 func (f *latecomers) markChanged(name string) {
 	if len(f.byLine[name]) > 0 {

@@ -237,3 +237,52 @@ func TestRetriedMessageDoesNotWaitForItself(t *testing.T) {
 	s.runAll()
 	s.wantLog("c1", "> a ac0")
 }
+
+// latecomerScene has the latecomer b/0 in c1, whose line is empty.
+func latecomerScene(t *testing.T) *scene {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(&OpenStep{ID: "a", Group: trio})
+	s.cell("a", 0)
+	s.do(s.logReport("a-0", "c1"))
+	s.call("b", "c0")
+	s.do(s.logReport("b", "c1"))
+	return s
+}
+
+// The nodes ask for a prefix to refuse a second change with the same ID and other content.
+func TestPrefixFindsALatecomer(t *testing.T) {
+	s := latecomerScene(t)
+	s.setLog("request-1", "c1")
+	if s.state.TaskWithPrefix("c1", "request") == nil {
+		t.Error("the waiting change is not found")
+	}
+}
+
+func TestLatecomersCannotOverfillTheMemory(t *testing.T) {
+	for _, kind := range []Kind{Run, Patch} {
+		s := latecomerScene(t)
+		const limit = 400_000
+		s.do(&SetMemory{Bytes: limit, Node: "n"})
+		d := Delta{Put: []Item{{Key: "v/new", Value: []byte("1")}}}
+		for i := 0; s.state.Step(&Submit{ID: fmt.Sprint("t", i), Namespace: "c1", Kind: kind, Body: d.Encode()}).Code == OK; i++ {
+			if used := s.state.memoryUsed(); used > limit*4/3 {
+				t.Fatalf("tasks of kind %v take %d of %d bytes", kind, used, limit)
+			}
+		}
+		s.cell("a", 1) // it must still fit, because it frees the others
+	}
+}
+
+// The later message would run as soon as the undo has begun, and then prevent the restore of c1.
+func TestUndoNoticesAMessageThatWaitsForTheLoop(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	s.do(&OpenStep{ID: "l", Group: trio[:2], Rounds: 1, Task: &Submit{Kind: Run}})
+	cells := s.heads()
+	s.do(s.logReport(cells[0].ID, "bank", "other"))
+	s.do(s.logReport(cells[1].ID))
+	s.do(s.logReport(cells[0].ID+"/0", "c1"))
+	s.end(cells[0].ID+"/1", Permanent)
+	s.call("b", "bank")
+	s.do(s.logReport("b", "c1"))
+	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c1: it has unfinished tasks")
+}
