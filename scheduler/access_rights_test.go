@@ -11,7 +11,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"farm/internal/dev/seeds"
 	"farm/internal/wire"
 )
 
@@ -234,36 +233,6 @@ func TestUsersCannotFlushTheAuditLog(t *testing.T) {
 	}
 	if records := len(s.state.settled()); records > MaxAuditEvents+10 {
 		t.Errorf("there are %d records", records)
-	}
-}
-
-// Random commands of several tokens give the same results in a state that is loaded again and again.
-func TestTokensAreDeterministic(t *testing.T) {
-	for seed := range seeds.Range(2, 20) {
-		s := newSecuredState(t)
-		tokens := []string{s.admin, s.admin, s.create(adminGrant("brief", Fingerprint{}), 60*second),
-			s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"*1"}, Queues: allNames}, 0)}
-		running := mustLoad(s.state.settled())
-		g := newTraffic(seed, running)
-		if seed%2 == 0 {
-			g.share()
-		}
-		for range 300 {
-			now := g.advance()
-			running.Advance(now)
-			s.state.Advance(now)
-			c := g.command()
-			if rowOf(c).rightFor(c)&(MayRun|MayConfigure) != 0 {
-				c = &As{tokens[g.rnd.IntN(len(tokens))], c}
-			}
-			if a, b := running.Step(c), s.state.Step(c); a != b {
-				t.Fatalf("seed %d, %+v: %+v and %+v", seed, c, a, b)
-			}
-			s.state = mustLoad(s.state.settled())
-		}
-		if !reflect.DeepEqual(running.settled(), s.state.settled()) {
-			t.Fatalf("seed %d: the records differ", seed)
-		}
 	}
 }
 

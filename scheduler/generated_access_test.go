@@ -7,8 +7,10 @@ import (
 )
 
 var accessSubject = subject{
-	name:     "tokens",
-	features: []string{"secured farm", "limited user", "expiring token", "submit", "map", "step", "loop", "retry", "schedule"},
+	name: "tokens",
+	features: []string{"secured farm", "limited user", "expiring token", "submit", "map", "step", "loop", "retry", "schedule",
+		"change a schedule", "private task", "handler", "subtasks"},
+	frequent: []string{"handler's token"},
 	actions: []action{
 		{"replace a token", 1, func(h *history) bool { return h.createToken(oneOf(h, "bearer", bearers...)) }},
 		{"revoke a token", 1, func(h *history) bool { return h.administer(&RemoveToken{ID: h.tokens[oneOf(h, "bearer", bearers...)]}) }},

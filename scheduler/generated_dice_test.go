@@ -81,6 +81,15 @@ func (h *history) uses(feature string, odds int) bool {
 	return true
 }
 
+// happens is like uses for a feature that is no part of a command, such as the death of a client.
+func (h *history) happens(feature string, odds int) bool {
+	isUsed := h.uses(feature, odds)
+	if isUsed {
+		h.noteEffect(feature, true)
+	}
+	return isUsed
+}
+
 func (h *history) noteEffect(name string, took bool) {
 	h.tookEffect[name] = h.tookEffect[name] || took
 }

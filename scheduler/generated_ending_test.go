@@ -26,7 +26,7 @@ func (h *history) end() {
 	h.log("the end")
 	h.upgrade()
 	h.restartReplica()
-	if h.uses("late workers", 2) {
+	if h.happens("late workers", 2) {
 		h.wait(200 * second)
 	}
 	h.heal()

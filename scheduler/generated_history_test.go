@@ -37,6 +37,7 @@ type history struct {
 	maps        map[string]dice   // chooses the options of a map's tasks, by job
 	reads       map[AttemptRef][]Stamp
 	incarnation uint64
+	recent      [][]byte // encoded commands
 	lastStep    string
 
 	promises   []promise
@@ -113,7 +114,7 @@ func (h *history) guard(do func()) {
 
 // begin founds the farm.
 func (h *history) begin() {
-	h.crowded = h.uses("few kept tasks", 3)
+	h.crowded = h.happens("few kept tasks", 3)
 	h.start(newRecords())
 	h.do(&FoundCluster{Cluster: "first"})
 	if h.level > releasedLevel && h.uses("earlier level", 2) {
@@ -222,7 +223,7 @@ func (h *history) nextEntry() {
 	h.index.Applied(h.s)
 	h.s.TakeLost()
 	h.now += second / 10_000
-	isBusy := h.uses("busy entry", 4)
+	isBusy := h.happens("busy entry", 4)
 	for _, r := range h.replicas {
 		r.Advance(h.now)
 		if isBusy {
@@ -235,6 +236,7 @@ func (h *history) nextEntry() {
 // do applies a command without a token, or an As.
 func (h *history) do(c Command) Result {
 	encoded := c.AppendTo(nil)
+	h.remember(encoded)
 	var results []Result
 	for _, r := range h.replicas {
 		in := wire.NewReader(encoded)
@@ -262,7 +264,7 @@ func (h *history) do(c Command) Result {
 	}
 	h.used = nil
 	h.follow(WithoutToken(c), r)
-	if !h.uses("shared entry", 3) {
+	if !h.happens("shared entry", 3) {
 		h.nextEntry()
 	}
 	return r
@@ -271,7 +273,7 @@ func (h *history) do(c Command) Result {
 // send is do for a client or worker, which supplies missing chunks and repeats its command.
 func (h *history) send(token string, c Command) bool {
 	r := h.do(WithToken(token, c))
-	if r.Code == Missing && !h.uses("abandoned upload", 4) {
+	if r.Code == Missing && !h.happens("abandoned upload", 4) {
 		if !r.Passing {
 			for _, text := range chunkTexts {
 				h.do(UploadOf(text))
@@ -292,6 +294,9 @@ func (h *history) follow(c Command, r Result) {
 	for _, r := range h.replicas[1:] {
 		if other := r.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {
 			h.abort(diverged, "the effects are %q, and after a restart %q", describeEffects(e.effects), describeEffects(other))
+		}
+		if a, b := h.s.NextDeadline(), r.NextDeadline(); max(a, h.now) != max(b, h.now) || (a == 0) != (b == 0) {
+			h.abort(diverged, "the next deadline is %d, and after a restart %d", a, b)
 		}
 	}
 	h.logEffects(e.effects)
@@ -315,7 +320,7 @@ const maxTicks = 12
 func (h *history) wait(nanoseconds int64) bool {
 	h.log("  %s later", describeTime(nanoseconds))
 	end := h.now + nanoseconds
-	for i := 0; i < maxTicks && !h.uses("outage", 3); i++ {
+	for i := 0; i < maxTicks && !h.happens("outage", 3); i++ {
 		if at := h.s.NextDeadline(); at != 0 && at < end {
 			h.now = max(h.now, at)
 			h.nextEntry()

@@ -16,7 +16,7 @@ import (
 
 var jobSubject = subject{
 	name:     "jobs",
-	features: []string{"map", "batches", "fold", "yield", "failure", "retry a job"},
+	features: []string{"map", "batches", "fold", "yield", "failure", "retry a job", "speculate", "second attempt wins", "reuse"},
 	actions: []action{
 		{"map", 6, (*history).mapInputs},
 		{"add a task to a job", 2, (*history).addToJob},
@@ -30,7 +30,7 @@ var jobSubject = subject{
 		{"attend a job", 1, onJob(func(h *history, j *Job) Command {
 			return &AttendJob{ID: j.ID, Attendance: oneOf(h, "attendance", Attended, Detached, Held)}
 		})},
-		{"speculate", 2, (*history).speculate},
+		{"speculate", 4, (*history).speculate},
 	},
 }
 
@@ -90,7 +90,7 @@ func (h *history) runMap(id string) (sent bool) {
 			sent = h.request(h.batch(j)) || sent
 		}
 	})
-	if j := h.s.Job(id); j != nil && !h.uses("killed client", 3) {
+	if j := h.s.Job(id); j != nil && !h.happens("killed client", 3) {
 		h.request(sealOf(h, j))
 	}
 	return sent
@@ -109,6 +109,10 @@ func (h *history) openMap(id string) {
 	}
 	if h.uses("map of a program", 2) {
 		c.Work, c.Attached = string(kinds.Program), h.attachments()
+	}
+	if h.uses("reuse", 2) { // all such maps have the same program
+		h.do(UploadOf(chunkTexts[0]))
+		c.Work, c.Attached = string(kinds.Program), ProgramOf(chunkTexts[0])
 	}
 	if !h.request(c) {
 		return
@@ -131,6 +135,11 @@ func (h *history) batch(j *Job) *Submit {
 	if h.uses("large batch", 8) { // its parts can yield again
 		inputs = 20
 	}
+	reuses := false
+	h.using(h.maps[j.ID], func() { reuses = h.uses("reuse", 2) })
+	if reuses {
+		inputs = 1
+	}
 	body, _ := proto.Marshal(&api.Work{First: j.Inputs, Divisible: true, Inputs: slices.Repeat([][]byte{[]byte("1")}, inputs)})
 	c := cell(fmt.Sprint(j.ID, ".", j.Inputs), "")
 	c.Job, c.Inputs, c.Body = j.ID, uint64(inputs), body
@@ -140,8 +149,8 @@ func (h *history) batch(j *Job) *Submit {
 		} else if h.uses("transaction", 4) {
 			c.Options.Sharing = &Sharing{Imports: []Import{{Name: oneOf(h, "import", cellNamespaces...)}}}
 		}
-		if j.Attached != nil && inputs == 1 && h.uses("reuse", 1) {
-			c.Options.Fingerprint = &WorkFingerprint{Sum: chunk.HashOf(body), Reuse: h.roll("reuses", 4) > 0, KeepsFiles: true, ForFold: j.Fold != ""}
+		if reuses { // every third input is the same
+			c.Options.Fingerprint = &WorkFingerprint{Sum: chunk.Hash{byte(j.Inputs % 3)}, Reuse: h.roll("reuses", 4) > 0, KeepsFiles: true, ForFold: j.Fold != ""}
 		}
 		h.with(c, taskOptions, timeOptions)
 	})
@@ -180,7 +189,7 @@ func (h *history) retryJob(j *Job, resume bool) (retried bool) {
 				return retried
 			}
 			retried = true
-			if i == h.roll("last command", 3) && h.uses("killed client", 4) {
+			if i == h.roll("last command", 3) && h.happens("killed client", 4) {
 				return true
 			}
 			h.using(h.nth(i), h.meanwhile)
@@ -193,15 +202,19 @@ func (h *history) retryJob(j *Job, resume bool) (retried bool) {
 	return false
 }
 
-// speculate lets the attempts of a job become stragglers.
+// speculate lets the attempts of a job become stragglers, beside an idle worker.
 func (h *history) speculate() bool {
-	if j := h.pickJob(); j != nil {
-		h.request(&SpeculateJob{ID: j.ID, Mode: oneOf(h, "mode", SpeculateAlways, SpeculateAlways, SpeculateAlways, SpeculateNever)})
+	inputs := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return t.InputSpan().Count == 0 })
+	t := h.pickTask(inputs)
+	if t == nil {
+		return false
 	}
-	if h.s.Worker("w1") == nil {
-		h.startWorker("w1")
+	mode := oneOf(h, "mode", SpeculateAlways, SpeculateAlways, SpeculateAlways, SpeculateNever)
+	h.send(h.s.Job(t.Job).By, &SpeculateJob{ID: t.Job, Mode: mode})
+	if name := oneOf(h, "idle worker", "w1", "w2"); h.s.Worker(name) == nil {
+		h.startWorker(name)
 	}
-	h.wait(30 * second)
+	h.wait(200 * second)
 	return h.s.SpeculationDue(h.s.Clock) && h.send("", &Speculate{})
 }
 

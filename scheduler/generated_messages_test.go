@@ -151,8 +151,15 @@ func (m *mail) find(id string) int {
 
 // ofEndedSteps returns the messages to a namespace from the cells of steps that have ended.
 func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
+	behindLoop := map[string]bool{} // by sender; the manual allows other tasks to pass such messages
 	for _, k := range m.open {
-		if k.to != namespace || k.step == "" || !k.inOrder {
+		if k.to != namespace {
+			continue
+		}
+		if strings.Contains(k.origin, "/r") && h.s.IsLive(k.id) {
+			behindLoop[k.from] = true
+		}
+		if k.step == "" || !k.inOrder || behindLoop[k.from] {
 			continue
 		}
 		if x := h.s.StepDetails(k.step, nil); x != nil && x.Cells == 0 && len(x.Succeeded) == len(x.Group) {

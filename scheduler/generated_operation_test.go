@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"farm/internal/chunk"
 	. "farm/scheduler"
 )
 
@@ -16,6 +17,7 @@ var operationSubject = subject{
 			return h.send("", &SetShift{Shift: oneOf(h, "shift", 0, 5*second, -5*second, 3*day)})
 		}},
 		{"wait for days", 2, func(h *history) bool { return h.wait(oneOf(h, "time", 4*day, 8*day, 8*day, 100*day)) }},
+		{"send damaged commands", 2, (*history).sendDamaged},
 		{"start a node", 1, (*history).startNode},
 		{"upload a file", 1, (*history).uploadFile},
 		{"end the uploads", 1, func(h *history) bool { return h.send("", &EndUploads{}) }},
@@ -37,26 +39,23 @@ func (h *history) startNode() bool {
 
 // uploadFile announces a chunk that the nodes have stored beside the log.
 func (h *history) uploadFile() bool {
-	ticket := h.s.UploadFence() + uint64(h.roll("ticket", 2))
+	ticket := h.s.UploadFence() + 1
 	if h.uses("fenced upload", 3) {
 		h.do(&FenceUploads{Below: ticket + 1})
 	}
-	return h.send("", &Upload{Hash: KeyOf(oneOf(h, "file", "x", "y")), FileBytes: 1 << 20, Ticket: ticket})
+	return h.send("", &Upload{Hash: KeyOf(oneOf(h, "file", "x", "y")), FileBytes: chunk.MaxBytes, Ticket: ticket})
 }
 
 // restoreBackup continues the history in a new farm.
 func (h *history) restoreBackup() bool {
-	if h.wouldDiverge() {
-		return false
-	}
 	h.nextEntry()
 	h.s.Settle()
 	r := h.load(h.replicas[0].records)
 	c := &Refounding{Cluster: h.freshID(), Taken: r.Today(), Now: r.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
 		NextTime: func(_ *Schedule, after int64) (int64, error) { return (after/second + 1) * second, nil }}
-	c.FailRunning = h.uses("restore that fails running tasks", 2)
-	c.Paused = h.uses("paused restore", 2)
-	if h.tokens["admin"] != "" && h.uses("restore with a new authority", 3) {
+	c.FailRunning = h.happens("restore that fails running tasks", 2)
+	c.Paused = h.happens("paused restore", 2)
+	if h.tokens["admin"] != "" && h.happens("restore with a new authority", 3) {
 		c.Authority, c.Admin = &SecureAtOnce.Authority, KeyOf(c.Cluster)
 		h.tokens["admin"] = TokenID(FirstToken, c.Admin)
 	}

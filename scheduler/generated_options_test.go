@@ -21,7 +21,7 @@ type option struct {
 
 // taskOptions suit each task that a worker runs.
 var taskOptions = []option{
-	{"retries", 3, func(_ *history, c *Submit) { c.Retries = 2 }},
+	{"retries", 3, func(h *history, c *Submit) { c.Retries = oneOf[uint32](h, "retries", 2, 2, 12) }},
 	{"backoff", 3, func(_ *history, c *Submit) { c.Options.Backoff, c.Options.BackoffMax = 4*second, 100*second }},
 	{"timeout", 6, func(h *history, c *Submit) { c.Timeout = oneOf(h, "timeout", 10*second, day) }},
 	{"keep", 4, func(h *history, c *Submit) { c.Options.Keep = oneOf(h, "keep", second, 60*second, 30*day) }},
@@ -150,7 +150,7 @@ var chunkTexts = []string{"A", "BB", "CCC", "DDDD"}
 // chunk returns the content of a chunk, which the farm usually has by then.
 func (h *history) chunk(name string) string {
 	text := oneOf(h, name, chunkTexts...)
-	if u := UploadOf(text); h.s.Needed(u.Hash) && !h.uses("missing chunk", 3) {
+	if u := UploadOf(text); h.s.Needed(u.Hash) && !h.happens("missing chunk", 3) {
 		used := h.used // they belong to the command that needs the chunk
 		h.do(u)
 		h.used = used
@@ -178,6 +178,9 @@ func (h *history) code(id, namespace string) *Submit {
 		c.Options = WorkOptions(kinds.Program, h.attachments())
 	case namespace == "" && h.uses("command", 4):
 		c.Options = WorkOptions(kinds.Command, &Attachments{Shared: ManifestOf(h.chunk("shared"))})
+		if h.uses("client's folder", 2) {
+			addNeed(c, kinds.FolderNeed("f"))
+		}
 	case namespace == "" && h.uses("handler", 2):
 		addNeed(c, handlerNeed)
 	case h.uses("transaction", 4):

@@ -22,6 +22,7 @@ type subject struct {
 	features []string // such a history always has these features and actions
 	frequent []string // it has these features at every other opportunity
 	without  []string // and these never
+	isPure   bool     // it has no others
 }
 
 // plan is a history before it is played.
@@ -52,24 +53,25 @@ var commonActions = []action{
 	{"report all", 15, (*history).reportAll},
 	{"wait", 15, func(h *history) bool { return h.wait(oneOf(h, "time", 2*second, 5*second, 70*second, 200*second)) }},
 	{"restart a replica", 15, (*history).restartReplica},
+	{"look at everything", 3, (*history).look},
 	{"upgrade", 6, (*history).upgrade},
 }
 
-func subjectOf(seed uint64) *subject { return subjects[seed%uint64(len(subjects))] }
-
-// plansAbout returns the plans with fixed seeds that concentrate on a subject.
+// plansAbout returns the plans with fixed seeds for a test that needs a certain case.
 func plansAbout(s *subject) iter.Seq[*plan] {
 	return func(yield func(*plan) bool) {
 		for seed := range uint64(maxSearched) {
-			if subjectOf(seed) == s && !yield(newPlan(seed)) {
+			if !yield(newPlanAbout(s, seed)) {
 				return
 			}
 		}
 	}
 }
 
-func newPlan(seed uint64) *plan {
-	p := &plan{seed: seed, subject: subjectOf(seed)}
+func newPlan(seed uint64) *plan { return newPlanAbout(subjects[seed%uint64(len(subjects))], seed) }
+
+func newPlanAbout(s *subject, seed uint64) *plan {
+	p := &plan{seed: seed, subject: s}
 	var bag []*action
 	add := func(a *action, factor int) { bag = append(bag, slices.Repeat([]*action{a}, a.weight*factor)...) }
 	for i := range commonActions {
@@ -79,7 +81,7 @@ func newPlan(seed uint64) *plan {
 		for i, a := range s.actions {
 			switch {
 			case !p.has(a.name):
-			case s == p.subject:
+			case s == p.subject || slices.Contains(p.subject.frequent, a.name):
 				add(&s.actions[i], emphasis)
 			default:
 				add(&s.actions[i], 1)
@@ -99,9 +101,12 @@ func (p *plan) has(feature string) bool {
 		return false
 	}
 	d := dice(p.seed).with("features")
-	percent := []int{5, 15, 30, 50, 80}[d.roll("richness", 5)]
+	percent := []int{5, 20, 40, 60, 90}[d.roll("richness", 5)]
+	if slices.ContainsFunc(p.subject.actions, func(a action) bool { return a.name == feature }) {
+		percent = max(percent, 70)
+	}
 	isOfSubject := slices.Contains(p.subject.features, feature) || slices.Contains(p.subject.frequent, feature)
-	return isOfSubject || d.roll(feature, 100) < percent
+	return isOfSubject || (!p.subject.isPure && d.roll(feature, 100) < percent)
 }
 
 // without returns a copy of the plan that lacks further features.

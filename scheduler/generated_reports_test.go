@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -32,6 +33,8 @@ type behaviour struct {
 
 // setbacks are the ways in which an attempt ends without a success.
 var setbacks = []behaviour{
+	{"sick worker", 1, func(a *attempt) bool { return a.Worker == "w1" }, (*attempt).failInputs},
+	{"missing folder", 2, func(a *attempt) bool { return kinds.FolderIn(a.task.Needs()) != "" }, func(a *attempt) { a.Status = Elsewhere }},
 	{"failure", 6, always, (*attempt).failInputs},
 	{"permanent failure", 14, always, func(a *attempt) { a.Status, a.Cause = Permanent, "compile: x" }},
 	{"unfit worker", 12, always, func(a *attempt) { a.Status, a.Cause = oneOf(a.history, "fault", Unfit, Disturbed), "sick" }},
@@ -108,7 +111,7 @@ func (h *history) reportAll() (reported bool) {
 
 // meanwhile can let an attempt end between two commands of a client.
 func (h *history) meanwhile() {
-	if h.uses("slow client", 3) {
+	if h.happens("slow client", 3) {
 		h.reportAny()
 	}
 }
@@ -201,7 +204,7 @@ func (a *attempt) deliver() bool {
 		token = w.By
 	}
 	accepted := a.send(token, a.Complete)
-	if a.uses("repeated report", 10) {
+	if a.happens("repeated report", 10) {
 		a.send(token, a.Complete)
 	}
 	return accepted
@@ -219,6 +222,9 @@ func outcomeOf(inputs, failed int) []byte {
 
 func (a *attempt) failInputs() {
 	a.Status, a.Cause = Failure, oneOf(a.history, "cause", "panic: x", kinds.ReturnedError+": no")
+	if a.task.Job == "" && a.uses("failure with output", 2) {
+		a.Cause, a.Outcome = a.Cause+strings.Repeat(".", MaxCauseBytes), outcomeOf(100, -1)
+	}
 	if a.inputs > 1 && a.roll("only one", 2) == 0 {
 		a.InputsDone, a.Outcome = uint64(a.inputs-1), outcomeOf(a.inputs, a.roll("input", a.inputs))
 	}

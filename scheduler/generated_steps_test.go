@@ -73,18 +73,18 @@ func (h *history) runStep() bool {
 	}
 	h.lastStep = id
 	for i, name := range c.Group {
-		if i > 0 && h.uses("killed client", 4) {
+		if i > 0 && h.happens("killed client", 4) {
 			return true
 		}
 		h.using(h.nth(i), func() { h.submitCell(c, name) })
-		if i < len(c.Group)-1 && h.uses("slow client", 2) {
+		if i < len(c.Group)-1 && h.happens("slow client", 2) {
 			h.using(h.nth(i), func() { h.reportAll() })
 		}
 	}
 	if h.uses("sealed step", 3) {
 		h.request(&ChangeStep{ID: id, Change: SealStep})
 	}
-	if h.uses("waiting driver", 2) {
+	if h.happens("waiting driver", 2) {
 		h.driveOn(id)
 	}
 	return true
@@ -159,7 +159,7 @@ func (h *history) undo(id string) bool {
 		return true
 	}
 	for i, position := range x.Changed {
-		if i == h.roll("last command", 2) && h.uses("killed client", 4) {
+		if i == h.roll("last command", 2) && h.happens("killed client", 4) {
 			break
 		}
 		h.request(&Submit{ID: fmt.Sprint(h.freshID(), "-", i), Namespace: x.Group[position], Kind: Restore, Body: UndoBody(id)})

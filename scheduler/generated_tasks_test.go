@@ -9,23 +9,32 @@ import (
 // taskSubject has single tasks, and the changes of namespaces that need no worker.
 var taskSubject = subject{
 	name:     "tasks",
-	features: []string{"submit", "cells", "private task", "transaction"},
+	features: []string{"submit", "cells", "private task", "transaction", "handler", "snooze", "wait for a change", "failure"},
 	actions: []action{
 		{"submit", 12, (*history).submit},
 		{"set", 2, func(h *history) bool { return h.request(h.patch(h.freshID(), h.namespace())) }},
 		{"remove a namespace", 1, (*history).dropNamespace},
 		{"restore a namespace", 1, func(h *history) bool { return h.change(Restore, RestoreBody(uint64(1+h.roll("version", 4)))) }},
 		{"fork", 1, func(h *history) bool { return h.change(Fork, ForkBody(oneOf(h, "original", allNamespaces...))) }},
-		{"commit", 1, (*history).commit},
 		{"cancel", 3, onTask((*history).live, func(_ *history, t *TaskRecord) Command { return &Cancel{ID: t.ID} })},
-		{"detach", 1, onTask((*history).live, func(_ *history, t *TaskRecord) Command { return &Detach{ID: t.ID} })},
-		{"end a wait", 1, onTask((*history).live, retryOf)},
+		{"end a wait", 1, onTask((*history).setBack, retryOf)},
 		{"retry", 4, onTask((*history).failed, retryOf)},
 		{"hear", 1, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &Hear{ID: t.ID, Order: t.Order} })},
 		{"remove", 2, onTask((*history).failed, func(_ *history, t *TaskRecord) Command { return &RemoveTask{ID: t.ID} })},
 		{"purge", 1, onTask((*history).finished, func(_ *history, t *TaskRecord) Command { return &PurgeTask{ID: t.ID} })},
 		{"keep a receipt", 1, func(h *history) bool { return h.request(&KeepReceipt{Key: oneOf(h, "key", "a", "b"), Note: "done"}) }},
-		{"set a queue", 1, (*history).setQueue},
+	},
+}
+
+// transactionSubject lets transactions compete for namespaces, and for the places in a queue.
+var transactionSubject = subject{
+	name:     "transactions",
+	features: []string{"submit transactions", "set a queue", "cells", "short attempt", "guarded wait", "wait for a change", "further import"},
+	frequent: []string{"transaction", "queue"},
+	actions: []action{
+		{"submit transactions", 4, (*history).submitTransactions},
+		{"commit", 2, (*history).commit},
+		{"set a queue", 2, (*history).setQueue},
 	},
 }
 
@@ -35,6 +44,16 @@ func onTask(list func(*history) []*TaskRecord, command func(*history, *TaskRecor
 		t := h.pickTask(list(h))
 		return t != nil && h.request(command(h, t))
 	}
+}
+
+// awaited returns the tasks for which a client may wait.
+func (h *history) awaited() []*TaskRecord {
+	return slices.DeleteFunc(h.live(), func(t *TaskRecord) bool { return t.Parent != "" || t.Job != "" || t.Deployment() == nil })
+}
+
+// setBack returns the tasks that wait for a further attempt.
+func (h *history) setBack() []*TaskRecord {
+	return slices.DeleteFunc(h.live(), func(t *TaskRecord) bool { return t.State != Queued || t.Attempt == 0 })
 }
 
 func retryOf(h *history, t *TaskRecord) Command {
@@ -76,6 +95,18 @@ func (h *history) dropNamespace() bool {
 	return h.change(Drop, nil)
 }
 
+// submitTransactions submits a series: its transactions use the same namespaces.
+func (h *history) submitTransactions() (accepted bool) {
+	first := h.with(cell("", oneOf(h, "home", "", "n0")), taskOptions)
+	first.Options.Sharing = &Sharing{Imports: []Import{{Name: oneOf(h, "import", "n1", "n2"), Written: true}}}
+	h.repeat(1+h.roll("tasks", 3), func() {
+		c := *first
+		c.ID = h.freshID()
+		accepted = h.request(&c)
+	})
+	return accepted
+}
+
 // commit is the transaction of a client.
 func (h *history) commit() bool {
 	id, name := h.freshID(), h.namespace()
@@ -84,7 +115,7 @@ func (h *history) commit() bool {
 	}
 	access := h.accessTo(name)
 	h.meanwhile()
-	return !h.uses("killed client", 4) && h.request(access.CommitTask(id))
+	return !h.happens("killed client", 4) && h.request(access.CommitTask(id))
 }
 
 // accessTo returns a transaction that reads and changes one namespace.

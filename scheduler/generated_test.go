@@ -1,6 +1,8 @@
 package scheduler_test
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"farm/internal/dev/seeds"
@@ -11,30 +13,55 @@ import (
 // are only a few names of tasks, jobs and namespaces, so the features get in each other's way. The
 // package is external, so the checks know no more than a node does.
 //
-//	plan, dice                              the random choices of a history, and its shrinking
-//	history, records, trace                     two replicas apply its commands
-//	tasks, jobs, steps, services,           the actions of users and operators, by subject
-//	access, operation
-//	options                                 what a submission can ask for
-//	workers, reports                        what workers and the code on them do
-//	messages, placement, ending             the promises
-//	levels, intended                        the comparison with the last released level
-//	faults                                  faults of a release that the promises must reveal
+//	plan, dice                 the random choices of a history, and its shrinking
+//	history, records, trace    two replicas apply its commands
+//	tasks, jobs, steps,        the actions of users and operators, by subject
+//	services, access, operation
+//	queries, damage            two larger actions: all questions, and commands with a wrong byte
+//	options                    what a submission can ask for
+//	workers, reports           what workers and the code on them do
+//	messages, placement        the promises that hold at all times
+//	ending                     the promise that all work finishes, or is a problem
+//	levels, intended           the comparison with the last released level
+//	faults                     faults of a release that the promises must reveal
 //
 // A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.
 
 // subjects has all actions. Each history concentrates on one subject.
-var subjects = []*subject{&taskSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &serviceSubject,
+var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &serviceSubject,
 	&accessSubject, &workerSubject, &operationSubject}
 
 // maxSearched is the number of fixed seeds among which a test must find the cases that it needs.
-const maxSearched = 1800
+const maxSearched = 1000
 
 func TestGeneratedHistories(t *testing.T) {
-	for seed := range seeds.Range(150, 1000) {
+	for seed := range seeds.Range(150, 700) {
 		p := newPlan(seed)
 		if h := p.play(NewestLevel); len(h.faults) > 0 {
 			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
 		}
 	}
+}
+
+// An action or a feature that the farm always refuses would test nothing.
+func TestGeneratedFeaturesTakeEffect(t *testing.T) {
+	tookEffect := map[string]bool{}
+	for _, s := range subjects {
+		for _, a := range s.actions {
+			tookEffect[a.name] = false
+		}
+	}
+	for seed := range uint64(maxSearched) {
+		h := newHistory(newPlan(seed), NewestLevel)
+		h.isAlone = tookEffect["restart a replica"] // no other action needs the second one
+		for name, took := range h.play().tookEffect {
+			tookEffect[name] = tookEffect[name] || took
+		}
+		if !slices.Contains(slices.Collect(maps.Values(tookEffect)), false) {
+			t.Logf("%d histories have used %d actions and features", seed+1, len(tookEffect))
+			return
+		}
+	}
+	maps.DeleteFunc(tookEffect, func(_ string, took bool) bool { return took })
+	t.Errorf("these never took effect: %q", slices.Sorted(maps.Keys(tookEffect)))
 }

@@ -58,9 +58,13 @@ func describe(c Command) string { return describeValue(reflect.ValueOf(&c).Elem(
 func describeValue(v reflect.Value) string {
 	var parts []string
 	switch v.Kind() {
-	case reflect.Interface:
-		return v.Elem().Type().Elem().Name() + describeValue(v.Elem())
-	case reflect.Pointer:
+	case reflect.Interface, reflect.Pointer:
+		if v.IsNil() {
+			return "nil"
+		}
+		if v.Type() == reflect.TypeFor[Command]() {
+			return v.Elem().Type().Elem().Name() + describeValue(v.Elem())
+		}
 		return describeValue(v.Elem())
 	case reflect.Array: // a key or a hash
 		return "…"

@@ -11,8 +11,10 @@ import (
 // workerSubject has what happens to workers. The worker h serves a handler, and the others run all
 // other kinds of work.
 var workerSubject = subject{
-	name:     "workers",
-	features: []string{"start a worker", "submit", "map", "private task", "failure", "unfit worker", "shared machine"},
+	name: "workers",
+	features: []string{"start a worker", "submit", "map", "failure", "unfit worker", "shared machine",
+		"sick worker", "client's folder", "missing folder", "failure with output"},
+	frequent: []string{"retries", "private task", "command"},
 	actions: []action{
 		{"start a worker", 3, func(h *history) bool { return h.startWorker(h.workerName()) }},
 		{"lose a worker", 2, onWorker((*history).loseWorker)},

@@ -411,63 +411,6 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 	}
 }
 
-// TestEverythingEnds checks that all tasks end if workers stay alive and each attempt succeeds.
-func TestEverythingEnds(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { drain(t, rapid.Uint64().Draw(t, "seed"), rapid.Bool().Draw(t, "sharing")) })
-}
-
-// TestEverythingEndsAgain repeats histories that once did not end.
-func TestEverythingEndsAgain(t *testing.T) {
-	for _, seed := range []uint64{
-		0x646c9e432, // replaces a task that depends on a removed one
-	} {
-		drain(t, seed, false)
-	}
-}
-
-// drain applies random commands of a seed, and then completes tasks until none is left.
-func drain(t interface{ Fatalf(string, ...any) }, seed uint64, sharing bool) {
-	s := mustLoad(plainRecords{})
-	g := newTraffic(seed, s)
-	if sharing {
-		g.share()
-	}
-	for range 100 {
-		s.Advance(g.advance())
-		s.Step(g.command())
-	}
-	s.Advance(g.now + 10*second)
-	for _, name := range queueNames {
-		s.Step(&SetQueue{Name: name, Paused: new(bool)})
-	}
-	for i, has := range [][]string{nil, {"label:a=1", "label:b=1"}, {"handler:h", "label:a=1", "label:b=1"}} {
-		s.Step(&WorkerUp{Worker: fmt.Sprint("last", i), Incarnation: 1, Slots: 1, Has: has})
-	}
-	for rounds := 0; len(s.tasks) > 0; rounds++ {
-		g.now += second
-		s.Advance(g.now)
-		if rounds > 10_000 {
-			t.Fatalf("%d tasks never end, the first is %+v", len(s.tasks), *s.Live("", "", 1)[0])
-		}
-		for _, x := range s.live.where((*TaskRecord).Blocked) {
-			change := Delta{Put: []Item{{Key: "a"}}}
-			s.Step(&Submit{ID: fmt.Sprint("wake", s.Order), Namespace: x.Namespaces()[0], Kind: Patch, Body: change.Encode()})
-		}
-		if at := s.NextDeadline(); at > 0 {
-			s.Advance(at)
-		}
-		for _, w := range slices.Clone(s.workers.list) {
-			for _, x := range w.assigned() {
-				c := &Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success}
-				if n := s.namespaces.get(x.Namespace); n != nil {
-					c.Epoch, c.BaseVersion = n.Epoch, n.Version
-				}
-				s.Step(c)
-			}
-		}
-	}
-}
-
 // TestRestore checks after random changes that a restore brings back exactly the items of each
 // version in the history, and fails for others.
 func TestRestore(t *testing.T) {

@@ -1,16 +1,12 @@
 package scheduler
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
-	"farm/internal/dev/seeds"
 	"farm/internal/resources"
-	"farm/internal/wire"
 )
 
 func (f fields) amounts() resources.Amounts {
@@ -33,67 +29,6 @@ func (f fields) requirements() *Requirements {
 func largeEnough(s *State, w *Worker, t *TaskRecord) bool {
 	r := t.Requirements()
 	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-second >= r.TotalDuration())
-}
-
-// askingCommand returns a random command. Many tasks have requirements, and workers have offers.
-func (g *traffic) askingCommand() Command {
-	amounts := func(most uint32) resources.Amounts {
-		a := resources.Amounts{CPUs: 1 + g.rnd.Uint32N(most), Memory: int64(g.rnd.Uint32N(most+1)) * resources.GiB}
-		if g.one(4) {
-			a.Counted = map[string]uint32{"gpu": 1 + g.rnd.Uint32N(2)}
-		}
-		return a
-	}
-	c := g.command()
-	switch c := c.(type) {
-	case *WorkerUp:
-		c.Offer.Amounts = amounts(4)
-		if g.one(2) {
-			c.Offer.Ends = g.s.Clock + 1 + g.rnd.Int64N(200*second)
-		}
-	case *Submit:
-		if c.Kind == Run && g.one(2) {
-			c.Options = new(*cmp.Or(c.Options, &TaskOptions{}))
-			c.Options.Requires = &Requirements{Amounts: amounts(2), Duration: g.rnd.Int64N(3) * 20 * second}
-		}
-	}
-	return c
-}
-
-// A state that is loaded in between places all tasks like one that has kept running, and tasks without a
-// worker stand in no line.
-func TestRequirementsInRandomHistories(t *testing.T) {
-	booked := 0
-	for seed := range seeds.Range(5, 40) {
-		s := newBusyFarm().state
-		g := newTraffic(seed, s)
-		g.share()
-		twin := s.twin()
-		for i := range 300 {
-			now, c := g.advance(), g.askingCommand()
-			again, err := DecodeCommand(wire.NewReader(c.AppendTo(nil)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			s.Advance(now)
-			twin.state.Advance(now)
-			if r, other := s.Step(c), twin.state.Step(again); r != other || !slices.Equal(s.take(), twin.state.take()) || s.NextDeadline() != twin.state.NextDeadline() {
-				t.Fatalf("seed %d, step %d: the twin differs after %+v", seed, i, c)
-			}
-			if err = errors.Join(checkNeeds(s), checkLines(s), checkReady(s)); err == nil && g.one(10) {
-				err, twin = twin.same(s), s.twin()
-			}
-			if err != nil {
-				t.Fatalf("seed %d, step %d: %v", seed, i, err)
-			}
-			if slices.ContainsFunc(s.Workers(), func(w *Worker) bool { return !w.Booked().None() }) {
-				booked++
-			}
-		}
-	}
-	if booked == 0 {
-		t.Error("no task with requirements has run")
-	}
 }
 
 // busyFarm is a state whose attempts end one at a time, in the order of their start.

@@ -235,7 +235,9 @@ func checkLines(s *State) error {
 		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.due() {
 			want = t.placeNames()
 		}
-		if s.Level >= strandedTransactions && t.State == Queued && t.Kind == Run && !hasLivingWorker(s, t) {
+		// checkMachinesAreUsed knows which tasks the token of a worker keeps from it.
+		isBarred := t.stranded && slices.ContainsFunc(s.workers.list, func(w *Worker) bool { return w.By != "" })
+		if s.Level >= strandedTransactions && t.State == Queued && t.Kind == Run && (isBarred || !hasLivingWorker(s, t)) {
 			want = nil
 		}
 		if t.Granted() && t.behindIn() != nil {

@@ -35,6 +35,7 @@ var leftOut = map[string][]string{
 	},
 	"farm/worker": {"memory_test.go"},
 	"farm/scheduler": {
+		"TestGeneratedDifferencesOccur", "TestGeneratedFeaturesTakeEffect", "TestGeneratedHistoriesFindKnownFaults",
 		"TestAccountFollowsTheHeap", "TestARunServesOneInputOfAJob", "TestFilesAreReleased", "TestLoadedStateFillsOwnSlotsAlike",
 		"TestMonth", "TestOneEntryChangesOnePortion", "TestTiesFollowTheModel", "TestTreesFinishInFullMemory",
 	},

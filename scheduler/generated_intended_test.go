@@ -1,0 +1,108 @@
+package scheduler_test
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/work/trouble"
+	. "farm/scheduler"
+)
+
+// intendedDifference is a change that the newest level makes on purpose.
+type intendedDifference struct {
+	reason  string
+	needs   string // the actions and features of a history that has the difference
+	matches func(difference) bool
+}
+
+// newFeatures has the actions and features that the last release lacks.
+var newFeatures = []string{"paused restore"}
+
+// intendedDifferences becomes empty with each release. Let each row match as little as possible.
+var intendedDifferences = []intendedDifference{
+	{"the parts of a batch keep its priority, so that they pass no other user",
+		"map, batches, yield", func(d difference) bool {
+			before, now := d.tasks()
+			return d.aspect == priority && before != nil && now != nil && now.Job != "" && now.Priority == before.Priority-1
+		}},
+	{"the parts of a fold task keep its place",
+		"map, fold, batches, failure", func(d difference) bool {
+			_, now := d.tasks()
+			isPart := now != nil && now.FoldOf != "" && strings.Contains(strings.TrimPrefix(now.ID, now.FoldOf), "-")
+			return d.aspect == taskState && isPart && now.State == Running && now.Attempt == 1
+		}},
+	{"later tasks stay behind the messages that a step withholds",
+		"step, killed client, call a sender, message", func(d difference) bool {
+			return (d.aspect == lineOrder || d.aspect == content) && d.latecomers[d.name]
+		}},
+	{"the messages of steps record their senders, so they fill a small memory earlier",
+		"step, burst of messages, small portions, message", func(d difference) bool {
+			before, now := d.released.s.Memory(), d.newest.s.Memory()
+			return now.Max > 0 && now.Used != before.Used && trouble.Near(now.Used, now.Max)
+		}},
+	{"an undo keeps the messages of senders that it does not restore",
+		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {
+			before, now := d.tasks()
+			isGone := before == nil || before.State == Cancelled
+			return d.aspect == taskState && isGone && now != nil && now.Parent != "" && isOfUndoneStep(d.newest, now)
+		}},
+	{"a resumed message keeps its own resources",
+		"loop, message, message with options, resources, failure, resumption", func(d difference) bool {
+			before, now := d.tasks()
+			isMessage := before != nil && now != nil && now.Origin() != ""
+			return d.aspect == limits && isMessage && now.Requirements() != nil && !bookedFor(before).Covers(bookedFor(now))
+		}},
+	{"a loop passes a wave that has lost all its tasks",
+		"loop, objects, request, relative deadline, wait for days", func(d difference) bool {
+			isStalled := func(t *TaskRecord) bool {
+				return (stableID(t.ID) == d.name || t.Namespace == d.name) && isInStalledLoop(d.released, t)
+			}
+			return (d.aspect == taskState || d.aspect == lineOrder) && slices.ContainsFunc(d.released.live(), isStalled)
+		}},
+	{"deployments and hand-overs are refused if they would fail a loop",
+		"loop, objects, deploy, deployment with fewer methods, second method", func(d difference) bool {
+			isChecked := slices.Contains([]string{"deploy", "remove a deployment", "hand over a token"}, d.action)
+			return d.aspect == answers && isChecked && strings.Contains(d.newest.refusal, "loop ")
+		}},
+	{"each fold task keeps its results",
+		"map, fold, failure, keep, retry a job", func(d difference) bool {
+			isFolded := func(t *TaskRecord) bool { return t.FoldOf == d.name }
+			return d.aspect == taskState && d.before == "" && slices.ContainsFunc(d.newest.live(), isFolded)
+		}},
+}
+
+// isOfUndoneStep reports whether a message stems from a cell of a step that was undone.
+func isOfUndoneStep(h *history, t *TaskRecord) bool {
+	cell := t.Origin()
+	loop, _, _ := strings.Cut(cell, "/r")
+	return slices.ContainsFunc([]string{loop, cell[:max(strings.LastIndex(cell, "-"), 0)]}, func(id string) bool {
+		x := h.s.StepInfo(id, nil)
+		return x != nil && x.Undone
+	})
+}
+
+// isInStalledLoop reports whether a message belongs to a running loop that withholds all its tasks.
+func isInStalledLoop(h *history, message *TaskRecord) bool {
+	id, _, _ := strings.Cut(message.Origin(), "/r")
+	x := h.s.StepInfo(id, nil)
+	if x == nil || x.State != Running || x.Cells > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+		return strings.HasPrefix(t.Origin(), id+"/r") && (t.State == Running || t.Blocked() || h.s.Waiting(t))
+	})
+}
+
+// latecomers has the namespaces in which a task has waited behind a withheld message during the
+// current action.
+type latecomers map[string]bool
+
+func (l latecomers) follow(h *history, _ *event) {
+	for _, t := range h.live() {
+		if t.State == Queued && !h.s.Waiting(t) && strings.Contains(h.s.WaitsFor(t), "earlier message") {
+			for _, name := range t.Namespaces() {
+				l[name] = true
+			}
+		}
+	}
+}

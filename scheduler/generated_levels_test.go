@@ -1,0 +1,234 @@
+package scheduler_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/api"
+	"farm/internal/dev/seeds"
+	"farm/internal/work/source"
+	. "farm/scheduler"
+)
+
+// Two farms play the same plan, one at the last released level and one at the newest. After each
+// action, a user must see the same in both. A history ends at its first difference, because all
+// later ones could be consequences. A row in intendedDifferences must explain that first one.
+
+// fact is something that a user can see.
+type fact struct {
+	aspect aspect
+	name   string // of a task, namespace, job, loop or filter
+}
+
+type aspect string
+
+const (
+	answers    aspect = "the answers to the commands"
+	taskState  aspect = "the state of task"
+	priority   aspect = "the priority of task"
+	limits     aspect = "the resources, timeout and retries of task"
+	lineOrder  aspect = "the order of the tasks in namespace"
+	content    aspect = "the content of namespace"
+	jobState   aspect = "the progress of job"
+	loopState  aspect = "the progress of loop"
+	selection  aspect = "the tasks of the filter"
+	statusLine aspect = "the problems in the status"
+)
+
+// difference is a fact with two values. A missing fact has the value "".
+type difference struct {
+	fact
+	before, now string
+	*comparison
+}
+
+func (d difference) String() string {
+	return fmt.Sprintf("%s %s: %q at level %d, but %q at level %d", d.aspect, d.name, d.before, d.released.level, d.now, d.newest.level)
+}
+
+// tasks returns the task that the fact names, at the released and the newest level. Each can be nil.
+func (d difference) tasks() (before, now *TaskRecord) {
+	find := func(h *history) *TaskRecord {
+		for _, t := range slices.Concat(h.live(), h.finished()) {
+			if stableID(t.ID) == d.name {
+				return t
+			}
+		}
+		return nil
+	}
+	return find(d.released), find(d.newest)
+}
+
+// view returns the facts that are cheap to find.
+func (h *history) view() map[fact]string {
+	v := map[fact]string{{answers, "of the action"}: fmt.Sprint(h.answers)}
+	for _, t := range slices.Backward(h.finished()) {
+		v[fact{taskState, stableID(t.ID)}] = t.State.String()
+	}
+	for _, t := range h.live() {
+		id := stableID(t.ID)
+		v[fact{taskState, id}] = t.State.String() + " " + t.Worker
+		v[fact{priority, id}] = fmt.Sprint(t.Priority)
+		v[fact{limits, id}] = fmt.Sprint(t.Requirements(), t.Timeout, t.Retries)
+		if t.Namespace != "" && (t.State == Running || h.s.Waiting(t)) {
+			v[fact{lineOrder, t.Namespace}] += id + " "
+		}
+	}
+	for _, name := range allNamespaces {
+		h.s.Items(name, 0, func(key string, value []byte, _ uint64) { v[fact{content, name}] += key + "=" + string(value) + " " })
+	}
+	for _, id := range jobIDs {
+		if j := h.s.Job(id); j != nil {
+			v[fact{jobState, id}] = fmt.Sprint(j.Finished != 0, j.Cancelled, j.Inputs, j.Done, j.Failed, j.Folded, j.FoldFailed)
+		}
+	}
+	for _, x := range h.s.Loops(nil) {
+		v[fact{loopState, x.ID}] = fmt.Sprint(x.State, x.Done, x.Failures)
+	}
+	return v
+}
+
+// searches returns the facts that come from the index.
+func (h *history) searches() map[fact]string {
+	h.nextEntry()
+	v := map[fact]string{}
+	add := func(name string, q *api.SearchTasks) {
+		ids := h.search(q)
+		for i := range ids {
+			ids[i] = stableID(ids[i])
+		}
+		slices.Sort(ids)
+		v[fact{selection, name}] = strings.Join(ids, " ")
+	}
+	for _, state := range []string{"queued", "running", "retrying", "succeeded", "failed", "unheard", "unconfirmed", "cancelled"} {
+		add("--state "+state, &api.SearchTasks{List: &api.ListTasks{State: state}})
+	}
+	for _, s := range source.All() {
+		add("--source "+s.String(), &api.SearchTasks{List: &api.ListTasks{}, Source: s.String()})
+	}
+	for _, id := range jobIDs {
+		add("--job "+id, &api.SearchTasks{List: &api.ListTasks{Job: id}})
+	}
+	for _, name := range queueNames {
+		add("--queue "+name, &api.SearchTasks{List: &api.ListTasks{Queue: name}})
+	}
+	for name, id := range h.tokens {
+		add("--by "+name, &api.SearchTasks{List: &api.ListTasks{By: id}})
+	}
+	add("--ns o*", &api.SearchTasks{List: &api.ListTasks{Namespace: "o*"}})
+	add("--key k0", &api.SearchTasks{List: &api.ListTasks{Key: "k0"}})
+	add("--method A.One", &api.SearchTasks{List: &api.ListTasks{}, Method: "A.One"})
+	add("--cause expired", &api.SearchTasks{List: &api.ListTasks{}, Cause: "expired"})
+	for _, p := range h.problems() {
+		v[fact{statusLine, "of the kind " + p.Kind}] += p.Subject + "; "
+	}
+	return v
+}
+
+// comparison is two farms that play one plan.
+type comparison struct {
+	released, newest *history
+	action           string // the name of the current one
+	latecomers       latecomers
+	differences      []difference // after the first action that has caused any
+}
+
+// movesPerSearch is the number of moves between two comparisons of the filters.
+const movesPerSearch = 30
+
+func compareLevels(p *plan, tracing bool) *comparison {
+	p = p.without("earlier level", "look at everything", "send damaged commands").without(newFeatures...)
+	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), latecomers: latecomers{}}
+	c.released.isAlone, c.newest.isAlone = true, true
+	c.released.tracing, c.newest.tracing = tracing, tracing
+	isAlike := c.compare((*history).begin, (*history).view)
+	for i := 0; isAlike && i < len(p.moves); i++ {
+		c.action = p.moves[i].name
+		clear(c.latecomers)
+		c.released.promises, c.newest.promises = []promise{}, []promise{c.latecomers} // other tests check the real ones
+		isAlike = c.compare(func(h *history) { h.act(p.moves[i]) }, (*history).view)
+		if isAlike && ((i+1)%movesPerSearch == 0 || i+1 == len(p.moves)) {
+			isAlike = c.compare(func(*history) {}, (*history).searches)
+		}
+	}
+	return c
+}
+
+// compare lets both farms do something, and reports whether they then look alike.
+func (c *comparison) compare(do func(*history), look func(*history) map[fact]string) bool {
+	var views []map[fact]string
+	for _, h := range []*history{c.released, c.newest} {
+		h.guard(func() {
+			do(h)
+			views = append(views, look(h))
+		})
+	}
+	if len(views) < 2 {
+		return false // TestGeneratedHistories reports such a fault
+	}
+	facts := maps.Clone(views[0])
+	maps.Copy(facts, views[1])
+	for f := range facts {
+		if views[0][f] != views[1][f] {
+			c.differences = append(c.differences, difference{fact: f, before: views[0][f], now: views[1][f], comparison: c})
+		}
+	}
+	slices.SortFunc(c.differences, func(a, b difference) int { return cmp.Compare(a.String(), b.String()) })
+	return len(c.differences) == 0
+}
+
+// reasons returns those of the rows that match a difference.
+func (c *comparison) reasons() (list []string) {
+	for _, row := range intendedDifferences {
+		if slices.ContainsFunc(c.differences, row.matches) {
+			list = append(list, row.reason)
+		}
+	}
+	return list
+}
+
+func (c *comparison) isUnexplained() bool { return len(c.differences) > 0 && len(c.reasons()) == 0 }
+
+// explain describes the differences, with the commands of a short history that has them.
+func (c *comparison) explain() string {
+	features := slices.Sorted(maps.Keys(c.newest.tookEffect))
+	p := c.newest.plan.shrink(features, func(q *plan) bool { return compareLevels(q, false).isUnexplained() })
+	short := compareLevels(p, true)
+	before, now := short.released.trace, short.newest.trace
+	common := 0
+	for common < min(len(before), len(now)) && (before[common] == now[common] || strings.Contains(now[common], "RaiseLevel")) {
+		common++
+	}
+	lines := slices.Concat(now[:common], []string{"--- at the released level"}, before[common:], []string{"--- at the newest level"}, now[common:])
+	for _, d := range short.differences {
+		lines = append(lines, "DIFFERENCE: "+d.String())
+	}
+	return fmt.Sprintf("seed %d, about %s: mend the code, or add a row to intendedDifferences\n%s", p.seed, p.subject.name, strings.Join(lines, "\n"))
+}
+
+func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
+	for seed := range seeds.Range(60, 250) {
+		if c := compareLevels(newPlan(seed), false); c.isUnexplained() {
+			t.Fatal(c.explain())
+		}
+	}
+}
+
+// A row that matches nothing could only hide a fault.
+func TestGeneratedDifferencesOccur(t *testing.T) {
+	for _, row := range intendedDifferences {
+		t.Run(row.reason, func(t *testing.T) {
+			for p := range plansAbout(&subject{frequent: strings.Split(row.needs, ", "), isPure: true}) {
+				if slices.ContainsFunc(compareLevels(p, false).differences, row.matches) {
+					t.Logf("seed %d", p.seed)
+					return
+				}
+			}
+			t.Error("no history has this difference")
+		})
+	}
+}
