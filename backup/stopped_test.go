@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -138,6 +139,7 @@ func TestStoppedFarm(t *testing.T) {
 	client := connect(t, "", origin.API())
 	must(t, client.Namespace("old").Set(t.Context(), "x", 1))
 	first := save(t, client)
+	must(t, origin.Stop(t.Context())) // a running node reads bug.Provoke
 	for _, logStore := range []string{"wal", "boltdb"} {
 		t.Run(logStore, func(t *testing.T) { testStoppedFarm(t, first, logStore) })
 	}
@@ -178,6 +180,7 @@ func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 			t.Errorf("%+v", s)
 		}
 	})
+	t.Run("late panic", func(t *testing.T) { testPanicInAFlush(t, unflushed) })
 	t.Run("panic", func(t *testing.T) { testPanicInTheReplay(t, unflushed, dirs) })
 	t.Run("doubts", func(t *testing.T) {
 		for want, folders := range map[string][]string{
@@ -191,6 +194,26 @@ func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 		}
 	})
 	t.Run("chunks", func(t *testing.T) { testChunksInAnyFolder(t, unflushed) })
+}
+
+// The nodes have answered the entry whose changes they cannot store, so the backup must not claim to be complete.
+func testPanicInAFlush(t *testing.T, unflushed []string) {
+	bug.Provoke = func(state, _ any) {
+		isStoring := bytes.Contains(debug.Stack(), []byte("(*Machine).settle("))
+		if isStoring && state.(*scheduler.State).Namespace("poison") != nil {
+			panic("poisoned")
+		}
+	}
+	defer func() { bug.Provoke = nil }()
+	_, err := replica.Verify(t.Context(), copyFolders(t, unflushed[:1])[0])
+	if b, isBug := errors.AsType[*bug.Error](err); !isBug || strings.Contains(b.Remedy(), "no data is lost") {
+		t.Errorf("Verify: %v", err)
+	}
+	file, s := saveStopped(t, unflushed...)
+	wantNamespaces(t, file, "old large before")
+	if s.Panic == nil || !strings.Contains(s.Doubt, fmt.Sprint("answered entry ", s.PanicEntry)) {
+		t.Errorf("%+v", s)
+	}
 }
 
 func testPanicInTheReplay(t *testing.T, unflushed, flushed []string) {

@@ -58,9 +58,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		if l.Index <= m.reached.Load() {
 			continue
 		}
-		if m.inMemory {
-			m.compact(l.Index)
-		} else {
+		if !m.inMemory {
 			m.waitForDisk()
 		}
 		switch l.Type {
@@ -68,6 +66,9 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			responses[i] = m.applyCommands(l)
 		case raft.LogConfiguration:
 			m.applyConfiguration(l)
+		}
+		if m.inMemory {
+			m.settleInMemory(l.Index)
 		}
 	}
 	return responses

@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"errors"
+
 	"farm/internal/base/sys/budget"
 	"farm/internal/run/overlay"
+	"farm/internal/work/bug"
 )
 
 // A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then, and bbolt holds a new
@@ -62,8 +65,12 @@ func costOfRecords(g *overlay.Generation) int {
 func (m *Machine) settle() {
 	err := catchPanics("while it stored its changes", func() error {
 		m.state.Settle()
+		m.provoke(nil)
 		return nil
 	})
+	if panicked, isBug := errors.AsType[*bug.Error](err); isBug {
+		panicked.Late = true
+	}
 	if err != nil {
 		m.fail(err)
 	}

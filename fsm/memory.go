@@ -41,9 +41,11 @@ func inMemory(ov *overlay.Overlay, state *scheduler.State, onApply func(Applied)
 	return &Machine{opts: o, inMemory: true, reported: make(chan struct{}), overlay: ov, state: state}
 }
 
-// compact takes the place of the flushes in a machine in memory. index belongs to the next entry.
-func (m *Machine) compact(index uint64) {
-	if index%overlay.CompactEvery != 0 {
+// settleInMemory takes the place of the flushes in a machine in memory, after the entry at index. A
+// rehearsal settles after each entry, because a node can flush there, and that can panic too.
+func (m *Machine) settleInMemory(index uint64) {
+	isRehearsal := m.overlay.Base != nil
+	if !isRehearsal && index%overlay.CompactEvery != 0 {
 		return
 	}
 	m.mu.Lock()
@@ -52,7 +54,7 @@ func (m *Machine) compact(index uint64) {
 	if err := m.failed(); err != nil {
 		panic(err)
 	}
-	if m.overlay.Base == nil { // otherwise the deleted records hide those on disk
+	if !isRehearsal { // its deleted records hide those on disk
 		m.overlay.Compact()
 	}
 }

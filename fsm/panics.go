@@ -70,7 +70,7 @@ func describePosition(index uint64, cmds []scheduler.Command, at int) string {
 	return fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
 }
 
-// provoke passes a point of an entry to the tests of bugs. c is nil for the clock.
+// provoke passes a point of an entry to the tests of bugs. c is nil outside a command.
 func (m *Machine) provoke(c scheduler.Command) {
 	if bug.Provoke != nil {
 		bug.Provoke(m.state, c)

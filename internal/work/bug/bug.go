@@ -28,6 +28,9 @@ type Error struct {
 	Entry uint64 // index of the log entry that cannot be applied; 0 if no entry is the cause
 	Cause any    // the value of the panic
 	Stack []byte
+	// Late marks a panic while the scheduler stored its changes. A node does that some time after it
+	// has answered their commands, so a backup that ends before the cause can lack acknowledged changes.
+	Late bool
 }
 
 // Error returns one line without the stack.
@@ -44,11 +47,16 @@ func (e *Error) Unwrap() error {
 
 // Remedy tells the operator how the farm can continue.
 func (e *Error) Remedy() string {
-	if e.Entry == 0 {
+	const wayBack = "Stop all nodes, save their folders with " +
+		"'farm backup --data FOLDER,FOLDER,FOLDER FILE', and continue with 'farm restore --paused'"
+	switch {
+	case e.Late:
+		return "This is a bug in farm, and only a corrected version can keep the changes of the last seconds. " +
+			"The earlier ones are safe. " + wayBack
+	case e.Entry == 0:
 		return "This is a bug in farm. Use another version of farm, or restore a backup with 'farm restore --paused'"
 	}
-	return "This is a bug in farm, and no data is lost. Stop all nodes, save their folders with " +
-		"'farm backup --data FOLDER,FOLDER,FOLDER FILE', and continue with 'farm restore --paused'"
+	return "This is a bug in farm, and no data is lost. " + wayBack
 }
 
 // Report returns the text for a bug report, with the whole cause and the stack.
@@ -79,6 +87,6 @@ func LastEntry(dir string) (last uint64, err error) {
 }
 
 // Provoke lets a test panic in the middle of a log entry. A machine calls it with its
-// *scheduler.State after each command, and with a nil command after it has advanced the clock.
-// Only test files may set it, before they open a machine, so no released program can.
+// *scheduler.State after each command, and with a nil command after it has advanced the clock or
+// stored its changes. Only test files may set it, before they open a machine, so no released program can.
 var Provoke func(state, command any)

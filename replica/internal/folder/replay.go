@@ -70,18 +70,20 @@ func after(state *raft.SnapshotMeta, visit func(*raft.Log) error) func(*raft.Log
 	}
 }
 
-// Rehearse tries the entries of EachPending in memory, and changes neither m nor its file. If the
-// scheduler panics, the error is a *bug.Error.
-func Rehearse(ctx context.Context, raftDir string, m *fsm.Machine) error {
+// Rehearse tries the entries of EachPending in memory, and changes neither m nor its file. It returns
+// the index of the last entry that it has tried, or 0. If the scheduler panics, the error is a *bug.Error.
+func Rehearse(ctx context.Context, raftDir string, m *fsm.Machine) (tried uint64, err error) {
 	var rehearsal *fsm.Machine
-	return EachPending(ctx, raftDir, m, func(l *raft.Log) (err error) {
+	err = EachPending(ctx, raftDir, m, func(l *raft.Log) (err error) {
 		if rehearsal == nil { // most folders have no such entries, and a second state takes time and memory
 			if rehearsal, err = m.Rehearsal(); err != nil {
 				return err
 			}
 		}
+		tried = l.Index
 		return Apply(rehearsal, l)
 	})
+	return tried, err
 }
 
 // Apply applies an entry to a machine whose MachineOptions.Fatal returns. Such a machine panics

@@ -70,7 +70,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 			return v, err
 		}
 	}
-	if err := Rehearse(ctx, f.RaftDir(), m); err != nil {
+	if _, err := Rehearse(ctx, f.RaftDir(), m); err != nil {
 		return v, fmt.Errorf("the state after entry %d and the log entries %d to %d match their checksums, but %w", v.Applied, v.First, v.Last, err)
 	}
 	return v, nil

@@ -68,7 +68,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []
 		}
 	}
 	// The recovery applies the whole log, and a panic in the middle would leave it half done.
-	if err := folder.Rehearse(ctx, raft, m); err != nil {
+	if _, err := folder.Rehearse(ctx, raft, m); err != nil {
 		return fmt.Errorf("%w: %w", ErrRecover, err)
 	}
 	if err := forgetLostTrust(m, keys); err != nil {

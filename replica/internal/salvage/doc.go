@@ -45,6 +45,8 @@
 //     how far its node got by the report of its own panic, and by an index that the node stores every
 //     half second. Nodes up to release 0.9 write no report. So the command also prints the entry,
 //     which must be the one in the logs of the nodes.
+//   - The scheduler applies an entry, and panics only when it stores the changes. A node does that in
+//     its next flush, and answers clients meanwhile. The backup ends before that entry all the same.
 //
 // If the nodes have panicked and this build does not, the replay reaches the end of the log. The
 // first part of the proof is then enough.

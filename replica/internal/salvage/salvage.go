@@ -86,6 +86,9 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 		founded = s.Cluster() != ""
 		f.Doubt = doubt(f.members, newest, s, replayed)
 	})
+	if f.Panic != nil && f.Panic.Late {
+		f.Doubt = fmt.Sprintf("the nodes can have answered entry %d and later ones before they tried to store them", f.Panic.Entry)
+	}
 	if !founded {
 		return fmt.Errorf("%w: their nodes have stopped before they had a farm", ErrRefused)
 	}
@@ -117,9 +120,10 @@ func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
 // finds that entry first.
 func (f *Farm) replay(ctx context.Context, from *member) (last uint64, err error) {
 	last = from.last().index
-	err = folder.Rehearse(ctx, from.logDir(), f.machine)
-	if panicked, isBug := errors.AsType[*bug.Error](err); isBug && panicked.Entry > 0 {
-		f.Panic, last = panicked, panicked.Entry-1
+	tried, err := folder.Rehearse(ctx, from.logDir(), f.machine)
+	if panicked, isBug := errors.AsType[*bug.Error](err); isBug && tried > 0 {
+		panicked.Entry = tried // a late panic does not know its entry
+		f.Panic, last = panicked, tried-1
 	} else if err != nil {
 		return 0, err
 	}
