@@ -375,6 +375,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 		t.awaiting = true
 		s.countAwaiting(t, 1)
 		s.latecomers.add(t)
+		s.countLateCell(t, 1)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):

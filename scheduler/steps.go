@@ -35,7 +35,7 @@ const (
 	maxOpenSteps = 100_000
 	maxOpenLoops = 1000 // running, failed and stopped loops
 	maxRounds    = 1_000_000_000
-	// clientPatience is the time for which a step without a live cell expects more from its client.
+	// clientPatience is the time for which an idle step expects more from its client.
 	clientPatience = 60 * second
 )
 
@@ -66,6 +66,7 @@ type stepRecord struct {
 	positions   map[string]int
 	expected    int            // parts with cellExpected
 	live, cells int            // live tasks, and the cells among them
+	lateCells   int            // cells that are latecomers
 	admitted    int            // live tasks in the phase admitted
 	inWave      map[uint64]int // live tasks of a loop by their wave
 	held        map[int]*heap.Heap[heldMessage]
@@ -118,6 +119,10 @@ type stepProgress struct {
 }
 
 func (x *stepRecord) isLoop() bool { return x.rounds > 0 }
+
+// isIdle reports whether no live cell can explain the silence of the client. A latecomer does not
+// count: two steps whose clients have died could otherwise wait for each other for ever.
+func (x *stepRecord) isIdle() bool { return x.cells == x.lateCells }
 
 // isUndoneForGood reports whether a repeated step would skip cells whose work an undo has taken back.
 func (x *stepRecord) isUndoneForGood() bool { return x.undone && (x.tookBack || x.ending) }
@@ -183,7 +188,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	if isDue := x.wake != 0 && x.wake <= s.Clock; isDue && s.mayDo(stepping) {
 		x.checkAllGates() // an event has come before wakeSteps, and takes its place
 	}
-	if x.cells == 0 && x.active+clientPatience <= s.Clock {
+	if x.isIdle() && x.active+clientPatience <= s.Clock {
 		x.seal()
 	}
 	switch {
@@ -225,7 +230,7 @@ func (x *stepRecord) isOver(now int64) bool {
 
 // nextTimeout returns the log time at which an open step changes without an event, or 0.
 func (x *stepRecord) nextTimeout(now int64) int64 {
-	awaitsClient := x.undone || (x.expected > 0 && x.cells == 0)
+	awaitsClient := x.undone || (x.expected > 0 && x.isIdle())
 	switch {
 	case awaitsClient && !x.sealed:
 		return x.active + clientPatience

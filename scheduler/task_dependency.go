@@ -281,6 +281,7 @@ func (s *State) stopWaiting(t *TaskRecord) {
 	}
 	if t.isLatecomer() {
 		s.latecomers.remove(t)
+		s.countLateCell(t, -1)
 	}
 	s.latecomers.leaveRoute(t)
 }

@@ -221,7 +221,16 @@ func (s *State) follow(t *TaskRecord, place uint64) {
 	}
 	t.Options.sending.place = place
 	s.latecomers.add(t)
+	s.countLateCell(t, 1)
+	s.stepEvent(t)
 	s.touch(t)
+}
+
+// countLateCell adds by to stepRecord.lateCells if a latecomer is the cell of a plain step.
+func (s *State) countLateCell(t *TaskRecord, by int) {
+	if t.isCell() && !t.link().inLoop {
+		s.steps.of(t).lateCells += by
+	}
 }
 
 // releaseLatecomer lets the first latecomer for a line enter its lines, if it has its turn. Beyond the

@@ -60,6 +60,29 @@ func TestWithheldMessageDelaysNoOtherSender(t *testing.T) {
 	s.wantLog("c1", "> bc2 read")
 }
 
+// Each step has a cell behind a message for which the other step's client has submitted no cell.
+func TestStepsOfDeadClientsDoNotWaitForEachOther(t *testing.T) {
+	s := newSceneOfLevel(t, orderedMessages)
+	for step, receiver := range []string{"c1", "c2"} {
+		id := fmt.Sprint("s", step)
+		s.do(&OpenStep{ID: id, Group: trio})
+		s.cell(id, 0)
+		s.do(s.logReport(id+"-0", receiver))
+	}
+	s.call("b", "c0")
+	s.do(s.logReport("b", "c1", "c2"))
+	s.cell("s0", 2)
+	s.cell("s1", 1)
+	s.runAll()
+	s.wantLog("c1", ">")
+	for range 2 { // the end of the first wait lets the cell of the second step run
+		s.wait(clientPatience)
+		s.runAll()
+	}
+	s.wantLog("c1", "> s0c0 bc0 s1")
+	s.wantLog("c2", "> s1c0 bc0 s0")
+}
+
 // The messages enter their line in portions, long after the step has ended.
 func TestNextTaskFollowsThePortionsOfAStep(t *testing.T) {
 	const messages = 100
