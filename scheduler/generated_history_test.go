@@ -43,7 +43,7 @@ type history struct {
 	promises   []promise
 	faults     []fault         // the first of each kind
 	answers    []Code          // to the commands of the current action
-	refusal    string          // the text of the last one
+	refusals   string          // their texts
 	used       []string        // features in the next command
 	tookEffect map[string]bool // by action and feature
 	tracing    bool
@@ -151,7 +151,7 @@ func (h *history) upgrade() bool {
 }
 
 func (h *history) act(m move) {
-	h.dice, h.answers, h.used = m.dice, nil, nil
+	h.dice, h.answers, h.refusals, h.used = m.dice, nil, "", nil
 	if slices.Contains(h.plan.off, m.name) {
 		return
 	}
@@ -259,7 +259,7 @@ func (h *history) do(c Command) Result {
 			h.noteEffect(feature, true)
 		}
 	} else {
-		h.refusal = r.Detail
+		h.refusals += r.Detail + "\n"
 		h.log("      %v %s", r.Code, r.Detail)
 	}
 	h.used = nil

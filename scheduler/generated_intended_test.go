@@ -27,9 +27,11 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"the parts of a fold task keep its place",
 		"map, fold, batches, failure", func(d difference) bool {
-			_, now := d.tasks()
-			isPart := now != nil && now.FoldOf != "" && strings.Contains(strings.TrimPrefix(now.ID, now.FoldOf), "-")
-			return d.aspect == taskState && isPart && now.State == Running && now.Attempt == 1
+			isPart := func(t *TaskRecord) bool {
+				return t.FoldOf != "" && strings.Contains(strings.TrimPrefix(t.ID, t.FoldOf), "-")
+			}
+			startsEarlier := strings.HasPrefix(d.before, "queued") && strings.HasPrefix(d.now, "running")
+			return d.aspect == taskState && startsEarlier && slices.ContainsFunc(d.newest.live(), isPart)
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
@@ -62,7 +64,14 @@ var intendedDifferences = []intendedDifference{
 	{"deployments and hand-overs are refused if they would fail a loop",
 		"loop, objects, deploy, deployment with fewer methods, second method", func(d difference) bool {
 			isChecked := slices.Contains([]string{"deploy", "remove a deployment", "hand over a token"}, d.action)
-			return d.aspect == answers && isChecked && strings.Contains(d.newest.refusal, "loop ")
+			return d.aspect == answers && isChecked && strings.Contains(d.newest.refusals, "loop ")
+		}},
+	{"the removal of job j leaves the tasks of a loop j.0 alone",
+		"map, remove a job, loop, borrowed ID", func(d difference) bool {
+			isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, "j.0/r")
+			wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "job j has submitted task j.0/r")
+			loop := d.newest.s.StepInfo("j.0", nil)
+			return (isKept || wasRefused) && loop != nil && loop.Rounds > 0
 		}},
 	{"each fold task keeps its results",
 		"map, fold, failure, keep, retry a job", func(d difference) bool {

@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	. "farm/scheduler"
 )
@@ -101,6 +102,10 @@ func (h *history) submitCell(step *OpenStep, namespace string) {
 	}
 	c := h.with(h.code(x.CellIDs[position], namespace), timeOptions, relationOptions)
 	c.Step = step.ID
+	isOwnMessage := func(id string) bool { return strings.HasPrefix(id, step.ID) && strings.Contains(id, "/") }
+	if slices.ContainsFunc(c.Options.After, isOwnMessage) { // farm does not detect that the two can wait for each other
+		c.Options.After, c.Options.AfterWhen = nil, 0
+	}
 	if step.Resume {
 		h.request(&RemoveTask{ID: c.ID})
 	}
