@@ -23,7 +23,7 @@ func (h *history) sendDamaged() (decoded bool) {
 	h.nextEntry()
 	h.s.Settle()
 	r := h.load(h.replicas[0].records)
-	r.Advance(h.now)
+	r.state.Advance(h.now)
 	for i := range variants * len(h.recent) {
 		d, encoded := h.nth(i), slices.Clone(h.recent[i/variants])
 		at := d.roll("position", len(encoded))
@@ -31,12 +31,12 @@ func (h *history) sendDamaged() (decoded bool) {
 		in := wire.NewReader(encoded)
 		if c, err := DecodeCommand(in); err == nil && in.Done() == nil {
 			h.logCommand(c)
-			r.Step(c)
+			r.state.Step(c)
 			decoded = true
 		}
 	}
-	r.Advance(h.now + day)
-	r.Settle()
+	r.state.Advance(h.now + day)
+	r.state.Settle()
 	h.load(r.records)
 	return decoded
 }

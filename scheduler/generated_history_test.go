@@ -51,7 +51,7 @@ type history struct {
 }
 
 type replica struct {
-	*State
+	state   *State
 	records *records
 }
 
@@ -166,7 +166,7 @@ func (h *history) start(records *records) {
 	if !h.isAlone {
 		h.replicas = append(h.replicas, h.load(records))
 	}
-	h.s = h.replicas[0].State
+	h.s = h.replicas[0].state
 	h.index = taskindex.New(func(read func(*State)) { read(h.s) })
 	h.index.Applied(h.s)
 	h.index.Build(context.Background())
@@ -176,11 +176,11 @@ func (h *history) start(records *records) {
 func (h *history) load(records *records) *replica {
 	r := &replica{records: records.clone()}
 	var err error
-	if r.State, err = Load(r.records); err != nil {
+	if r.state, err = Load(r.records); err != nil {
 		h.abort(inconsistent, "%v", err)
 	}
 	if h.crowded {
-		r.ScaleRetention(MaxFinished / 5)
+		r.state.ScaleRetention(MaxFinished / 5)
 	}
 	return r
 }
@@ -193,7 +193,7 @@ func (h *history) restartReplica() bool {
 		return false
 	}
 	for _, r := range h.replicas {
-		r.Settle()
+		r.state.Settle()
 	}
 	a, b := h.replicas[0].records, h.replicas[1].records
 	for _, key := range slices.Concat(a.keys, b.keys) {
@@ -225,9 +225,9 @@ func (h *history) nextEntry() {
 	h.now += second / 10_000
 	isBusy := h.happens("busy entry", 4)
 	for _, r := range h.replicas {
-		r.Advance(h.now)
+		r.state.Advance(h.now)
 		if isBusy {
-			UseUpPortions(r.State)
+			UseUpPortions(r.state)
 		}
 	}
 	h.follow(entryBegins, Result{Code: OK})
@@ -247,7 +247,7 @@ func (h *history) do(c Command) Result {
 		if len(results) == 0 {
 			h.logCommand(c)
 		}
-		results = append(results, r.Step(decoded))
+		results = append(results, r.state.Step(decoded))
 	}
 	r := results[0]
 	if other := results[len(results)-1]; r != other {
@@ -292,10 +292,10 @@ func (h *history) request(c Command) bool { return h.send(h.actor, c) }
 func (h *history) follow(c Command, r Result) {
 	e := &event{command: c, result: r, effects: h.s.Effects()}
 	for _, r := range h.replicas[1:] {
-		if other := r.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {
+		if other := r.state.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {
 			h.abort(diverged, "the effects are %q, and after a restart %q", describeEffects(e.effects), describeEffects(other))
 		}
-		if a, b := h.s.NextDeadline(), r.NextDeadline(); max(a, h.now) != max(b, h.now) || (a == 0) != (b == 0) {
+		if a, b := h.s.NextDeadline(), r.state.NextDeadline(); max(a, h.now) != max(b, h.now) || (a == 0) != (b == 0) {
 			h.abort(diverged, "the next deadline is %d, and after a restart %d", a, b)
 		}
 	}

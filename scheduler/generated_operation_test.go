@@ -51,7 +51,7 @@ func (h *history) restoreBackup() bool {
 	h.nextEntry()
 	h.s.Settle()
 	r := h.load(h.replicas[0].records)
-	c := &Refounding{Cluster: h.freshID(), Taken: r.Today(), Now: r.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
+	c := &Refounding{Cluster: h.freshID(), Taken: r.state.Today(), Now: r.state.Today() + h.duration("age"), Member: Member{Node: "n1", Key: KeyOf("n1")},
 		NextTime: func(_ *Schedule, after int64) (int64, error) { return (after/second + 1) * second, nil }}
 	c.FailRunning = h.happens("restore that fails running tasks", 2)
 	c.Paused = h.happens("paused restore", 2)
@@ -60,14 +60,14 @@ func (h *history) restoreBackup() bool {
 		h.tokens["admin"] = TokenID(FirstToken, c.Admin)
 	}
 	h.log("  %s later, with %q", describeTime(c.Now-c.Taken), h.used)
-	if err := r.Refound(c); err != nil {
+	if err := r.state.Refound(c); err != nil {
 		h.abort(inconsistent, "restore: %v", err)
 	}
-	r.Settle()
-	if r.Level == h.level { // they have missed the effects of the restore
+	r.state.Settle()
+	if r.state.Level == h.level { // they have missed the effects of the restore
 		h.promises = newPromises()
 	}
-	h.now = r.Clock
+	h.now = r.state.Clock
 	h.start(r.records)
 	h.startWorker("w0")
 	h.startWorker("h")

@@ -16,8 +16,8 @@ func (h *history) look() bool {
 	token := h.s.Token(h.actor)
 	var views []map[string]any
 	for _, r := range h.replicas {
-		r.Settle() // some queries read the records
-		views = append(views, h.queryAll(r.State, token))
+		r.state.Settle() // some queries read the records
+		views = append(views, h.queryAll(r.state, token))
 	}
 	for name, answer := range views[0] {
 		a, b := describeValue(reflect.ValueOf(answer)), describeValue(reflect.ValueOf(views[len(views)-1][name]))
