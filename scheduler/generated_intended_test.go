@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/work/trouble"
 	. "farm/scheduler"
 )
 
@@ -36,11 +35,6 @@ var intendedDifferences = []intendedDifference{
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
 			return (d.aspect == lineOrder || d.aspect == content) && d.latecomers[d.name]
-		}},
-	{"the messages of steps record their senders, so they fill a small memory earlier",
-		"step, burst of messages, small portions, message", func(d difference) bool {
-			before, now := d.released.s.Memory(), d.newest.s.Memory()
-			return now.Max > 0 && now.Used != before.Used && trouble.Near(now.Used, now.Max)
 		}},
 	{"an undo keeps the messages of senders that it does not restore",
 		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {

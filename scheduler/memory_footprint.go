@@ -64,14 +64,11 @@ func (o *TaskOptions) footprint() int {
 	if x := o.tie; x != nil {
 		n += partMemory + textMemory(x.timer, x.request, x.reply, x.sender)
 	}
-	if o.step != nil {
+	if o.step != nil { // the other figures leave room for o.sending, and a wave that has fitted must still fit
 		n += partMemory + textMemory(o.step.id)
 	}
 	if o.place != nil {
 		n += elementMemory
-	}
-	if o.sending != nil {
-		n += 2*elementMemory + textMemory(o.sending.from)
 	}
 	if o.Fingerprint != nil {
 		n += partMemory
