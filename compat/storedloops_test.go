@@ -122,9 +122,9 @@ func checkStoredSources(t *testing.T, farm *dev) {
 func checkStoredFarTimers(t *testing.T, farm *dev) {
 	const day = 24 * time.Hour
 	farm.mustRun(t, "task", "retry", "mistake/1")
-	for id, days := range map[string]time.Duration{"far/1": 18262, "unnamed/1": 3650, "mistake/1": 5} {
+	for id, days := range map[string]int{"far/1": 18262, "unnamed/1": 3650, "mistake/1": 5} {
 		due, err := time.Parse(time.RFC3339Nano, farm.mustRun(t, "task", "show", "-o", "{{.not_before}}", id))
-		if err != nil || due.Sub(madeAt(t, farm.dir)).Round(day) != days*day {
+		if err != nil || due.Sub(madeAt(t, farm.dir)).Round(day) != time.Duration(days)*day {
 			t.Errorf("timer %s is due at %v, not after %d days (%v)", id, due, days, err)
 		}
 	}

@@ -17,16 +17,16 @@ import (
 // damaged, the operator replaces this node. If the scheduler has a bug, a new node would fail in
 // the same way. So each read of the file marks its own panics, and all others count as bugs.
 
-// fileFault is the value of a panic that a read of the state file has caused.
-type fileFault struct{ error }
+// fileFaultError is the value of a panic that a read of the state file has caused.
+type fileFaultError struct{ error }
 
-func (f fileFault) Unwrap() error { return f.error }
+func (f fileFaultError) Unwrap() error { return f.error }
 
-// blameFile marks a recovered panic of a read as a fileFault, and continues it. p can be nil.
+// blameFile marks a recovered panic of a read as a fileFaultError, and continues it. p can be nil.
 func (s *store) blameFile(p any) {
 	switch p.(type) {
 	case nil:
-	case fileFault:
+	case fileFaultError:
 		panic(p)
 	default: // bbolt panics if the file is damaged
 		s.reportAndPanic(fmt.Errorf("%w: file %s: %v", ErrCorrupt, s.path, p))
@@ -36,7 +36,7 @@ func (s *store) blameFile(p any) {
 // explainPanic returns the error for a recovered panic of the scheduler: the error of the file, or
 // a *bug.Error. during continues the sentence "the scheduler panicked". entry can be 0.
 func explainPanic(p any, during string, entry uint64) error {
-	if fault, ofFile := p.(fileFault); ofFile {
+	if fault, ofFile := p.(fileFaultError); ofFile {
 		return fault.error
 	}
 	return &bug.Error{What: "the scheduler panicked " + during, Entry: entry, Cause: p, Stack: debug.Stack()}

@@ -58,7 +58,7 @@ func (s *store) report(err error) {
 // reportAndPanic reports an error and panics. Reads that cannot return an error use it.
 func (s *store) reportAndPanic(err error) {
 	s.report(err)
-	panic(fileFault{err})
+	panic(fileFaultError{err})
 }
 
 // get returns a copy of the value of a record, or nil if the record does not exist.

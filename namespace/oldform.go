@@ -49,6 +49,8 @@ func (x Given) convertWhole(items Items, name string, v item.Var) (assignment, e
 
 // changedLength is value.ChangedLength for a variable. Declarations that do not compile prove no
 // change, because the caller may have passed only some of the variables.
+//
+//nolint:nilerr // see above
 func changedLength(items Items, name string, v item.Var) *value.ChangedError {
 	c, err := compilerFor(items)
 	if err != nil {
