@@ -89,6 +89,8 @@ func newLaggingCluster(t *testing.T, nodes, lagging int) *laggingCluster {
 	c := &laggingCluster{cluster: newFakeCluster(t, nodes, func(i int, c *Config) {
 		useMachine(c, machines[i], LogStoreWAL)
 		c.Snapshots = &slowSnapshots{SnapshotStore: c.Snapshots}
+		// While the log is empty after a restore, raft can take a snapshot of its own, which would count as received.
+		c.SnapshotInterval = 24 * time.Hour
 		c.CommitTimeout = 200 * time.Millisecond // fewer messages make the long waits cheap
 	})}
 	c.first = c.leader()
