@@ -16,10 +16,15 @@ import (
 
 // mayHaveOldForm reports whether a constant or alias can have changed the type of a variable.
 func mayHaveOldForm(items Items, v item.Var) bool {
-	// Of a large value the items may have only the beginning, in which DeclaredTypes can fail.
-	if declared, err := value.DeclaredTypes(v.Data); err == nil && len(declared) == 0 {
+	if !hasConstantOrAlias(items) {
 		return false
 	}
+	// Of a large value the items may have only the beginning, in which DeclaredTypes can fail.
+	declared, err := value.DeclaredTypes(v.Data)
+	return err != nil || len(declared) > 0
+}
+
+func hasConstantOrAlias(items Items) bool {
 	for key, b := range items {
 		if !strings.HasPrefix(key, item.DeclPrefix) {
 			continue
