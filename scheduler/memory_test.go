@@ -225,17 +225,40 @@ func TestAccountFollowsTheHeap(t *testing.T) {
 		if shape == "outage" {
 			failEach(s, 3)
 		}
-		s.Settle()
-		records, counted := s.rec, int(s.memoryUsed())
-		with := liveHeap()
-		runtime.KeepAlive(s)
-		needed := with - liveHeap()
-		runtime.KeepAlive(records)
-		t.Logf("%-12s counts %4d bytes, and needs %4d", shape, counted/count, needed/count)
-		if counted < needed || counted > 2*needed {
-			t.Errorf("%s: the account has %d bytes for each, and the heap %d", shape, counted/count, needed/count)
-		}
+		compareWithHeap(t, shape, s, count)
 	}
+	compareWithHeap(t, "withheld", withheldWave(t, count), count)
+}
+
+// compareWithHeap checks the account of a state with count objects. The caller must not use the state afterwards.
+func compareWithHeap(t *testing.T, shape string, s *State, count int) {
+	s.Settle()
+	records, counted := s.rec, int(s.memoryUsed())
+	with := liveHeap()
+	runtime.KeepAlive(s)
+	needed := with - liveHeap()
+	runtime.KeepAlive(records)
+	t.Logf("%-12s counts %4d bytes, and needs %4d", shape, counted/count, needed/count)
+	if counted < needed || counted > 2*needed {
+		t.Errorf("%s: the account has %d bytes for each, and the heap %d", shape, counted/count, needed/count)
+	}
+}
+
+// withheldWave returns a state whose loop withholds count messages, each on a route of its own.
+func withheldWave(t *testing.T, count int) *State {
+	s := newSceneOfLevel(t, NewestLevel)
+	senders := []string{"a", "b", "c", "d", "e"}
+	s.do(&OpenStep{ID: "l", Group: append(senders, "slow"), Rounds: 1, Task: &Submit{Kind: Run}})
+	var receivers []string
+	for i := range count / len(senders) {
+		receivers = append(receivers, fmt.Sprint("part", i))
+	}
+	for _, name := range senders {
+		s.wait(1)
+		s.do(s.logReport(s.state.Head(name).ID, receivers...))
+		s.state.Effects()
+	}
+	return s.state
 }
 
 // failEach lets each task of the handler fail several times, with long errors.
