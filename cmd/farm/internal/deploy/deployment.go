@@ -130,7 +130,7 @@ func (a *actions) removeCommand() *cli.Command {
 		Name: "remove", Aliases: []string{"rm"}, Usage: "remove deployments", UsageText: "farm deployment remove [flags] PATTERN...",
 		Description: "The namespaces and their variables stay, and a call must bring its program again. farm refuses to remove a deployment " +
 			"while calls wait for it or schedules call it.",
-		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "force", Usage: "cancel the waiting calls, and ignore the loops and schedules"}),
+		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "force", Usage: "cancel the waiting calls, and ignore the schedules. Running loops then fail"}),
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, pattern string) (func() error, error) {
 				return nil, conn.RemoveDeployment(ctx, pattern, c.Bool("force"))
