@@ -176,9 +176,10 @@ const (
 	Ending_INCOMPLETE         Ending = 32 // the attempt lacked a namespace that its access names, or a version that is gone
 	// The next two need Assign.may_blame_worker. They use no retry, and their cause names the worker.
 	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
-	Ending_UNFIT     Ending = 33
-	Ending_DISTURBED Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
-	Ending_ELSEWHERE Ending = 35 // the worker does not see the folder of Assign.folder; it uses no retry either
+	Ending_UNFIT      Ending = 33
+	Ending_DISTURBED  Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
+	Ending_ELSEWHERE  Ending = 35 // the worker does not see the folder of Assign.folder; it uses no retry either
+	Ending_DRAFT_LOST Ending = 36 // only with StepPlace.stretch: the worker lacks that draft, or cannot continue it; the cause says why
 )
 
 // Enum value maps for Ending.
@@ -195,6 +196,7 @@ var (
 		33: "UNFIT",
 		34: "DISTURBED",
 		35: "ELSEWHERE",
+		36: "DRAFT_LOST",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -208,6 +210,7 @@ var (
 		"UNFIT":              33,
 		"DISTURBED":          34,
 		"ELSEWHERE":          35,
+		"DRAFT_LOST":         36,
 	}
 )
 
@@ -15012,9 +15015,12 @@ type Complete struct {
 	Files       *Manifest      `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
-	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
-	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
-	VotesToStop   bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
+	Bundle      []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Removes     bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	VotesToStop bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
+	// With SUCCESS in a stretch: the draft on which the attempt has really run, as in StepPlace.
+	Stretch       uint64 `protobuf:"varint,31,opt,name=stretch,proto3" json:"stretch,omitempty"`
+	Draft         uint64 `protobuf:"varint,32,opt,name=draft,proto3" json:"draft,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15236,6 +15242,20 @@ func (x *Complete) GetVotesToStop() bool {
 		return x.VotesToStop
 	}
 	return false
+}
+
+func (x *Complete) GetStretch() uint64 {
+	if x != nil {
+		return x.Stretch
+	}
+	return 0
+}
+
+func (x *Complete) GetDraft() uint64 {
+	if x != nil {
+		return x.Draft
+	}
+	return 0
 }
 
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
@@ -16758,8 +16778,13 @@ type StepPlace struct {
 	Round    uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`         // from 1
 	Position int32                  `protobuf:"zigzag32,2,opt,name=position,proto3" json:"position,omitempty"` // of the task's namespace in the group; -1 if it is outside
 	// The worker keeps 64 groups of a stream in numbered slots. If group is empty, the slot has it.
-	GroupSlot     uint32   `protobuf:"varint,3,opt,name=group_slot,json=groupSlot,proto3" json:"group_slot,omitempty"`
-	Group         []string `protobuf:"bytes,4,rep,name=group,proto3" json:"group,omitempty"` // replaces the content of the slot
+	GroupSlot uint32   `protobuf:"varint,3,opt,name=group_slot,json=groupSlot,proto3" json:"group_slot,omitempty"`
+	Group     []string `protobuf:"bytes,4,rep,name=group,proto3" json:"group,omitempty"` // replaces the content of the slot
+	// In a stretch of a loop, the changes of a namespace stay on its holder as a draft, and reports have no items. From feature level 10.
+	Stretch uint64 `protobuf:"varint,30,opt,name=stretch,proto3" json:"stretch,omitempty"` // no other stretch has this number; 0: the task reports its changes as usual
+	// Number of the stretch's tasks before this one in the namespace. With 0, a draft begins from the committed items.
+	Draft         uint64 `protobuf:"varint,31,opt,name=draft,proto3" json:"draft,omitempty"`
+	Stores        bool   `protobuf:"varint,32,opt,name=stores,proto3" json:"stores,omitempty"` // the task runs no code, and reports all changes of the draft
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16820,6 +16845,27 @@ func (x *StepPlace) GetGroup() []string {
 		return x.Group
 	}
 	return nil
+}
+
+func (x *StepPlace) GetStretch() uint64 {
+	if x != nil {
+		return x.Stretch
+	}
+	return 0
+}
+
+func (x *StepPlace) GetDraft() uint64 {
+	if x != nil {
+		return x.Draft
+	}
+	return 0
+}
+
+func (x *StepPlace) GetStores() bool {
+	if x != nil {
+		return x.Stores
+	}
+	return false
 }
 
 // Dependency contains the result of a task that another task depends on.
@@ -19131,7 +19177,8 @@ type OpenStep struct {
 	Rounds     uint64                 `protobuf:"varint,5,opt,name=rounds,proto3" json:"rounds,omitempty"`     // 0: a plain step
 	// The cell of a loop, as for the first namespace. With resume, failed messages run again with its program and options.
 	Task          *Submit `protobuf:"bytes,6,opt,name=task,proto3" json:"task,omitempty"`
-	Details       bool    `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"` // as in GetStep
+	Details       bool    `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`                          // as in GetStep
+	StoreEvery    int64   `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"` // a loop stores its variables only after this time; 0: after each task. From feature level 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19213,6 +19260,13 @@ func (x *OpenStep) GetDetails() bool {
 		return x.Details
 	}
 	return false
+}
+
+func (x *OpenStep) GetStoreEvery() int64 {
+	if x != nil {
+		return x.StoreEvery
+	}
+	return 0
 }
 
 // ChangeStep changes a step. From feature level 9.
@@ -19377,6 +19431,16 @@ type Step struct {
 	Agreed   bool   `protobuf:"varint,11,opt,name=agreed,proto3" json:"agreed,omitempty"`  // all namespaces have voted to stop
 	Problem  string `protobuf:"bytes,12,opt,name=problem,proto3" json:"problem,omitempty"` // the reason why it does not continue, or empty
 	Work     string `protobuf:"bytes,13,opt,name=work,proto3" json:"work,omitempty"`       // the beginning of its code, or its method
+	// Of a loop, from feature level 10. The field done counts only stored rounds.
+	StoreEvery    int64  `protobuf:"varint,30,opt,name=store_every,json=storeEvery,proto3" json:"store_every,omitempty"`         // as in OpenStep
+	RunningRound  uint64 `protobuf:"varint,31,opt,name=running_round,json=runningRound,proto3" json:"running_round,omitempty"`   // the newest round that has begun; it falls after a loss
+	Losses        uint64 `protobuf:"varint,32,opt,name=losses,proto3" json:"losses,omitempty"`                                   // number of times that the rounds after the last store had to be repeated
+	StoredAt      int64  `protobuf:"varint,33,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`               // with store_every: time at which done has last grown
+	Storing       bool   `protobuf:"varint,34,opt,name=storing,proto3" json:"storing,omitempty"`                                 // a store is under way
+	LossesInRow   uint64 `protobuf:"varint,35,opt,name=losses_in_row,json=lossesInRow,proto3" json:"losses_in_row,omitempty"`    // losses since the last stretch that was stored
+	LastLoss      string `protobuf:"bytes,36,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`                // the cause of the newest loss
+	FailedRound   uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`      // a task has failed in this round, and the rounds after done were dropped; otherwise 0
+	StoresBecause string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"` // the reason why recent rounds were stored in spite of store_every, or empty
 	// Details. The numbers are positions in namespaces.
 	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
@@ -19521,6 +19585,69 @@ func (x *Step) GetProblem() string {
 func (x *Step) GetWork() string {
 	if x != nil {
 		return x.Work
+	}
+	return ""
+}
+
+func (x *Step) GetStoreEvery() int64 {
+	if x != nil {
+		return x.StoreEvery
+	}
+	return 0
+}
+
+func (x *Step) GetRunningRound() uint64 {
+	if x != nil {
+		return x.RunningRound
+	}
+	return 0
+}
+
+func (x *Step) GetLosses() uint64 {
+	if x != nil {
+		return x.Losses
+	}
+	return 0
+}
+
+func (x *Step) GetStoredAt() int64 {
+	if x != nil {
+		return x.StoredAt
+	}
+	return 0
+}
+
+func (x *Step) GetStoring() bool {
+	if x != nil {
+		return x.Storing
+	}
+	return false
+}
+
+func (x *Step) GetLossesInRow() uint64 {
+	if x != nil {
+		return x.LossesInRow
+	}
+	return 0
+}
+
+func (x *Step) GetLastLoss() string {
+	if x != nil {
+		return x.LastLoss
+	}
+	return ""
+}
+
+func (x *Step) GetFailedRound() uint64 {
+	if x != nil {
+		return x.FailedRound
+	}
+	return 0
+}
+
+func (x *Step) GetStoresBecause() string {
+	if x != nil {
+		return x.StoresBecause
 	}
 	return ""
 }
@@ -20975,7 +21102,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xec\x06\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x9c\a\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -21004,7 +21131,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x17\n" +
 	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\x12\x19\n" +
 	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\x12#\n" +
-	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\"\x96\x01\n" +
+	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\x12\x18\n" +
+	"\astretch\x18\x1f \x01(\x04R\astretch\x12\x14\n" +
+	"\x05draft\x18  \x01(\x04R\x05draft\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -21144,13 +21273,16 @@ const file_farm_proto_rawDesc = "" +
 	"other_code\x18\xee\x0e \x01(\tR\totherCode\x12'\n" +
 	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12 \n" +
 	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\"r\n" +
+	"knowsSteps\"\xba\x01\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
 	"\n" +
 	"group_slot\x18\x03 \x01(\rR\tgroupSlot\x12\x14\n" +
-	"\x05group\x18\x04 \x03(\tR\x05group\"\xc3\x01\n" +
+	"\x05group\x18\x04 \x03(\tR\x05group\x12\x18\n" +
+	"\astretch\x18\x1e \x01(\x04R\astretch\x12\x14\n" +
+	"\x05draft\x18\x1f \x01(\x04R\x05draft\x12\x16\n" +
+	"\x06stores\x18  \x01(\bR\x06stores\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -21318,7 +21450,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rBackupRequest\" \n" +
 	"\n" +
 	"BackupData\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xc5\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xe6\x01\n" +
 	"\bOpenStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -21328,7 +21460,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x06resume\x18\x04 \x01(\bR\x06resume\x12\x16\n" +
 	"\x06rounds\x18\x05 \x01(\x04R\x06rounds\x12#\n" +
 	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
-	"\adetails\x18\a \x01(\bR\adetails\"\x95\x01\n" +
+	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
+	"\vstore_every\x18\x1e \x01(\x03R\n" +
+	"storeEvery\"\x95\x01\n" +
 	"\n" +
 	"ChangeStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
@@ -21343,7 +21477,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aGetStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adetails\x18\x02 \x01(\bR\adetails\"\v\n" +
-	"\tListLoops\"\xcb\x05\n" +
+	"\tListLoops\"\xeb\a\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -21360,7 +21494,17 @@ const file_farm_proto_rawDesc = "" +
 	" \x01(\bR\bstopping\x12\x16\n" +
 	"\x06agreed\x18\v \x01(\bR\x06agreed\x12\x18\n" +
 	"\aproblem\x18\f \x01(\tR\aproblem\x12\x12\n" +
-	"\x04work\x18\r \x01(\tR\x04work\x12\x1e\n" +
+	"\x04work\x18\r \x01(\tR\x04work\x12\x1f\n" +
+	"\vstore_every\x18\x1e \x01(\x03R\n" +
+	"storeEvery\x12#\n" +
+	"\rrunning_round\x18\x1f \x01(\x04R\frunningRound\x12\x16\n" +
+	"\x06losses\x18  \x01(\x04R\x06losses\x12\x1b\n" +
+	"\tstored_at\x18! \x01(\x03R\bstoredAt\x12\x18\n" +
+	"\astoring\x18\" \x01(\bR\astoring\x12\"\n" +
+	"\rlosses_in_row\x18# \x01(\x04R\vlossesInRow\x12\x1b\n" +
+	"\tlast_loss\x18$ \x01(\tR\blastLoss\x12!\n" +
+	"\ffailed_round\x18% \x01(\x04R\vfailedRound\x12%\n" +
+	"\x0estores_because\x18& \x01(\tR\rstoresBecause\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x14 \x03(\tR\n" +
 	"namespaces\x12\x14\n" +
@@ -21396,7 +21540,7 @@ const file_farm_proto_rawDesc = "" +
 	"\fUNKNOWN_CALL\x10\x03\x12\v\n" +
 	"\aNO_ROOM\x10\n" +
 	"\x12\x10\n" +
-	"\vJOB_STOPPED\x10\xbc\x05*\xa9\x01\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*\xb9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -21409,7 +21553,9 @@ const file_farm_proto_rawDesc = "" +
 	"INCOMPLETE\x10 \x12\t\n" +
 	"\x05UNFIT\x10!\x12\r\n" +
 	"\tDISTURBED\x10\"\x12\r\n" +
-	"\tELSEWHERE\x10#2\xc3\x01\n" +
+	"\tELSEWHERE\x10#\x12\x0e\n" +
+	"\n" +
+	"DRAFT_LOST\x10$2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +

@@ -324,10 +324,32 @@ func (x *stepRecord) record() []byte {
 		b = wire.AppendBool(b, *flag)
 	}
 	b = wire.AppendBytes(b, x.parts)
-	if x.removed+x.kept > 0 {
+	tagged := x.appendTagged(nil)
+	if x.removed+x.kept > 0 || len(tagged) > 0 {
 		b = wire.AppendUint(wire.AppendUint(b, x.removed), x.kept)
 	}
+	return append(b, tagged...)
+}
+
+// Tags of the fields at the end of a step's record. A field that is zero is left out, so earlier
+// releases can read the record of a step that uses nothing new.
+const (
+	tagStretch = 10
+)
+
+// appendTagged appends a tag and a value for each further field, by ascending tags.
+func (x *stepRecord) appendTagged(b []byte) []byte {
 	return b
+}
+
+// readTagged is the opposite of appendTagged for one field.
+func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
+	switch tag {
+	case tagStretch:
+	default:
+		return wire.ErrCorrupt
+	}
+	return value.Done()
 }
 
 // decode reads the result of record, and the record of that step's group.
@@ -348,6 +370,11 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 	x.parts = bytes.Clone(r.Bytes())
 	if len(r.Rest()) > 0 {
 		x.removed, x.kept = r.Uint(), r.Uint()
+	}
+	for len(r.Rest()) > 0 && r.Err() == nil {
+		if err := x.readTagged(r.Uint(), wire.NewReader(r.Bytes())); err != nil {
+			return nil, err
+		}
 	}
 
 	definition := wire.NewReader(l.rec.Get(stepGroupPrefix + x.id))
