@@ -30,12 +30,30 @@ type Loop struct {
 	Failed []*NamespaceError
 	// Warnings name the namespaces that were set, restored or removed after the loop had changed them.
 	Warnings []string
+	// FailedRound is the round in which a failed loop has failed, and otherwise 0. With StoreEvery
+	// it can be far beyond Done, because the failure drops the rounds since the last store.
+	FailedRound int
+
+	// The other fields describe a loop with StepOptions.StoreEvery. Its Done counts only the stored
+	// rounds, which the namespaces show.
+
+	StoreEvery    time.Duration
+	RunningRound  int       // the newest round that has begun; it falls after a loss
+	Storing       bool      // a store is under way
+	Stored        time.Time // when Done has last grown
+	Losses        int       // how often the rounds since the last store had to be repeated
+	LastLoss      string    // the cause of the newest loss
+	StoresBecause string    // why recent rounds were stored in spite of StoreEvery, or empty
 }
 
 func newLoop(x *api.Step) *Loop {
 	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
 		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
 		Started: unixTime(x.Began), Changed: unixTime(x.Active), Warnings: stepWarnings(x)}
+	if l.State == Failed {
+		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
+	}
+	l.readStores(x)
 	for _, t := range x.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}
@@ -48,7 +66,7 @@ func (l *Loop) Err() error {
 	case l.State != Failed && l.State != Cancelled:
 		return nil
 	case l.State == Failed && len(l.Failed) > 0:
-		return fmt.Errorf("loop %s has failed in round %d: %w", l.ID, l.Done+1, l.Failed[0])
+		return fmt.Errorf("loop %s has failed in round %d%s: %w", l.ID, max(l.FailedRound, l.Done+1), l.shownRound(), l.Failed[0])
 	}
 	reason := &api.TaskError{Kind: "error", Message: l.Problem}
 	if l.State == Cancelled {
@@ -193,6 +211,7 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 		return nil, err
 	}
 	q := &api.OpenStep{Id: t.ID, Namespaces: v.names, Resume: o.Resume != nil, Rounds: uint64(o.Rounds), Details: true}
+	q.StoreEvery = int64(o.StoreEvery)
 	x, err := v.c.openWithTask(ctx, q, t)
 	if err != nil && ctx.Err() != nil && o.Cancel { // the farm may have the loop
 		v.c.interruptLoop(ctx, t.ID, nil)
@@ -236,14 +255,29 @@ func loopNotices(x *api.Step) (list []string) {
 
 // interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the
 // last known state, or nil.
+//
+// A loop with StoreEvery gets more time, because a local farm ends with its client, and would lose
+// all rounds since the last store. Each answer that shows a store renews that time.
 func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), maxStoreWait)
 	defer done()
+	patience := time.AfterFunc(cancelTime, done)
+	defer patience.Stop()
 	x, err := c.changeStep(late, id, api.ChangeStep_STOP)
 	if err != nil {
 		return nil
 	}
-	x, _ = c.awaitLoop(late, x, watch) // the state tells that the round still runs
+	if x.GetStoreEvery() > 0 {
+		patience.Reset(storePatience)
+	}
+	x, _ = c.awaitLoop(late, x, func(l *Loop) { // the state tells that the round still runs
+		if l.Storing {
+			patience.Reset(storePatience)
+		}
+		if watch != nil {
+			watch(l)
+		}
+	})
 	return x
 }
 

@@ -35,6 +35,12 @@ type StepOptions struct {
 	// can then bring other code and options. Cancel stops the loop after its round. Result receives the tasks of the last
 	// round, or the failed ones. A loop has no Prepare, and needs feature level 9.
 	Rounds int
+	// StoreEvery lets a loop store its variables only after this time, and at its end, instead of
+	// after each task. The rounds between two stores commit together. They run again after the loss
+	// of a process or a worker, so their code must not act outside the farm. A failure drops them.
+	// Cancel waits up to 20 seconds for the round, and up to 5 minutes for its store.
+	// The time is at most a day. It needs Rounds, and feature level 10.
+	StoreEvery time.Duration
 	// Watch replaces Progress in a loop.
 	Watch func(*Loop)
 }
@@ -107,6 +113,8 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 		return errEmptyView
 	case o.Resume != nil && t.ID == "":
 		return fmt.Errorf("%w: --resume (Resume) needs the ID of the step", ErrInvalid)
+	case o.StoreEvery != 0:
+		return v.c.checkStoreEvery(ctx, o)
 	case !v.messages, o.Rounds != 0:
 		return nil
 	case o.Detach:

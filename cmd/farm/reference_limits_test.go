@@ -210,6 +210,7 @@ var limitTables = []struct {
 		{"names and patterns in a [group](groups.md)", "internal/work/group.MaxNames", "number"},
 		{"patterns in a group that filters a list", "internal/work/group.MaxPatterns", "number"},
 		{"rounds of a [loop](steps.md#loops)", "scheduler.maxRounds", "number"},
+		{"`--store-every`", "tasks.maxStoreEvery", "time"},
 		{"loops that run, have failed or are stopped", "scheduler.maxOpenLoops", "number"},
 		{"unfinished steps", "scheduler.maxOpenSteps", "number"},
 		{"records of finished steps, and separately of loops; the oldest go first", "scheduler.maxClosedStepBytes", "bytes"},

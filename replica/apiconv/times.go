@@ -132,7 +132,7 @@ func (by timeShift) moveTasks(list []*api.Task) {
 
 func (by timeShift) moveSteps(list ...*api.Step) {
 	for _, x := range list {
-		by.move(&x.Began, &x.Active)
+		by.move(&x.Began, &x.Active, &x.StoredAt)
 		by.moveTasks(x.Failed)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/engine/cell"
 	"farm/internal/front/assist"
@@ -21,6 +22,7 @@ type pxOptions struct {
 	id, resume    string
 	retries, cpus int
 	rounds        int // 0 for a plain step
+	storeEvery    time.Duration
 	memory        int64
 }
 
@@ -32,6 +34,10 @@ func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	f.IntVar(&o.px.cpus, "cpus", 0, "")
 	f.Func("rounds", "", func(text string) (err error) {
 		o.px.rounds, err = view.ParseRounds(text)
+		return err
+	})
+	f.Func("store-every", "", func(text string) (err error) {
+		o.px.storeEvery, err = view.ParseStoreEvery(text)
 		return err
 	})
 	f.Func("memory", "", func(text string) (err error) {
@@ -69,8 +75,9 @@ func (r *run) parallel(s step) error {
 	defer bar.remove()
 	failures, ids := map[string]error{}, map[string]string{}
 	options := tasks.StepOptions{
-		Cancel: true,
-		Resume: resumed,
+		Cancel:     true,
+		Resume:     resumed,
+		StoreEvery: o.storeEvery,
 		Prepare: func(t *tasks.Task) error {
 			t.Source = cell.Replacing(assist.New(r.conn, t.Namespace).Rasterize(r.work, s.code))
 			return assist.CheckIn(r.work, r.conn, t.Namespace, "", t.Source)
@@ -94,7 +101,13 @@ func (r *run) parallel(s step) error {
 			return r.explain(err, targets[0], s.code)
 		}
 		options.Prepare, options.Rounds = nil, o.rounds
-		options.Watch = func(l *tasks.Loop) { bar.set(int64(l.Done), int64(l.Rounds), view.LoopProgress(l)) }
+		var news view.LoopNews
+		options.Watch = func(l *tasks.Loop) {
+			for _, text := range news.Next(l) {
+				r.io.Message("%s", text)
+			}
+			bar.set(int64(l.Done), int64(l.Rounds), view.LoopProgress(l))
+		}
 	} else if err := r.warnOfLoop(targets); err != nil {
 		return err
 	}
@@ -149,6 +162,9 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	}
 	if o.rounds > 0 {
 		line += fmt.Sprint(" --rounds ", o.rounds)
+	}
+	if o.storeEvery > 0 {
+		line += fmt.Sprint(" --store-every ", o.storeEvery)
 	}
 	if o.retries > 0 {
 		line += fmt.Sprint(" --retries ", o.retries)

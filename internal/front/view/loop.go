@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
+	"farm/internal/taskopts"
 	"farm/tasks"
 )
 
@@ -23,6 +25,15 @@ type LoopJSON struct {
 	Problem    string `json:"problem,omitempty" about:"reason why the loop has failed or waits"`
 	Started    string `json:"started" about:"time of its start"`
 	Changed    string `json:"changed" about:"time of its last progress"`
+
+	FailedRound   int     `json:"failed_round,omitempty" about:"round in which a failed loop has failed"`
+	StoreEvery    float64 `json:"store_every,omitempty" about:"seconds between two stores. Only such a loop has the following fields, and its done counts only stored rounds"`
+	RunningRound  int     `json:"running_round,omitempty" about:"newest round that has begun; it falls after a loss"`
+	Storing       bool    `json:"storing,omitempty" about:"whether a store is under way"`
+	Stored        string  `json:"stored,omitempty" about:"time of the last store"`
+	Losses        int     `json:"losses,omitempty" about:"how often the rounds since the last store had to be repeated"`
+	LastLoss      string  `json:"last_loss,omitempty" about:"cause of the newest loss"`
+	StoresBecause string  `json:"stores_because,omitempty" about:"reason why recent rounds were stored before their time"`
 }
 
 // Loop returns the JSON of a loop.
@@ -31,6 +42,9 @@ func Loop(l *tasks.Loop) LoopJSON {
 		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces), Work: l.Work,
 		Rounds: l.Rounds, Done: l.Done, Agreed: l.Agreed, Stopping: l.Stopping,
 		Problem: l.Problem, Started: Time(l.Started), Changed: Time(l.Changed),
+		FailedRound: l.FailedRound, StoreEvery: l.StoreEvery.Seconds(), RunningRound: l.RunningRound,
+		Storing: l.Storing, Stored: Time(l.Stored),
+		Losses: l.Losses, LastLoss: l.LastLoss, StoresBecause: l.StoresBecause,
 	}
 }
 
@@ -41,6 +55,15 @@ func ParseRounds(text string) (int, error) {
 		return 0, errors.New("is not a number of rounds, such as 1 or 1000")
 	}
 	return n, nil
+}
+
+// ParseStoreEvery reads the value of --store-every. It refuses 0, which would store after each task.
+func ParseStoreEvery(text string) (time.Duration, error) {
+	d, err := taskopts.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, errors.New("is not a positive time, such as 30s or 5m")
+	}
+	return d, nil
 }
 
 // LoopProgress returns the text beside the bar of a loop's rounds.
@@ -57,6 +80,8 @@ func LoopProgress(l *tasks.Loop) string {
 // LoopSummary returns one line with the state of a loop.
 func LoopSummary(l *tasks.Loop) string {
 	switch {
+	case hasUnstoredRounds(l):
+		return unstoredSummary(l)
 	case l.State == tasks.Failed:
 		return fmt.Sprintf("loop %s has failed in round %d of %d", l.ID, l.Done+1, l.Rounds)
 	case l.State == tasks.Cancelled:
@@ -85,8 +110,20 @@ func LoopWarning(ctx context.Context, c *tasks.Client, names []string) (string, 
 	}
 	for _, l := range loops {
 		if l.State != tasks.Cancelled && slices.ContainsFunc(l.Namespaces, isNamed) {
-			return fmt.Sprintf("warning: %s, so this code sees and changes the values of an unfinished round", LoopSummary(l)), nil
+			return otherCodeWarning(l), nil
 		}
 	}
 	return "", nil
+}
+
+// otherCodeWarning returns the text of LoopWarning.
+func otherCodeWarning(l *tasks.Loop) string {
+	switch {
+	case l.StoreEvery > 0 && l.State == tasks.Running:
+		const text = "warning: loop %s runs in these namespaces, so this code waits for a store, and its changes affect the later rounds"
+		return fmt.Sprintf(text, l.ID)
+	case hasUnstoredRounds(l):
+		return "warning: " + LoopSummary(l)
+	}
+	return fmt.Sprintf("warning: %s, so this code sees and changes the values of an unfinished round", LoopSummary(l))
 }

@@ -80,6 +80,7 @@ const (
 	RoundsInCode  // running code can ask for its round and its group
 
 	PausedRestores // a restored farm can begin paused
+	StoreEvery     // a loop can store its variables only now and then
 
 	count
 )
@@ -162,6 +163,7 @@ var table = [count]struct {
 	RoundsInCode:  {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
 
 	PausedRestores: {10, "only a paused restore can be unpaused, and that needs", ""},
+	StoreEvery:     {10, "--store-every (StoreEvery) needs", "leave it out"},
 }
 
 // Level returns the first feature level that has the feature.

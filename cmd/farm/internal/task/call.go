@@ -21,7 +21,7 @@ import (
 )
 
 // callFlags are the flags of "farm submit" that "farm call" has too.
-const callFlags = "id unique unique-while resume detach messages rounds delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
+const callFlags = "id unique unique-while resume detach messages rounds store-every delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
 
 func (a *actions) callCommand() *cli.Command {
 	var o submitOptions
@@ -39,7 +39,9 @@ func (a *actions) callCommand() *cli.Command {
 			if args[0] == "" {
 				return cmdline.UsageErrorf("call: the name of the namespace is empty")
 			}
-			o.read(c)
+			if err := o.read(c); err != nil {
+				return err
+			}
 			if c.Bool(read.Name) {
 				if err := checkReadFlags(c, flags); err != nil {
 					return err

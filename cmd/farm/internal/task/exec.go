@@ -50,7 +50,9 @@ func (a *actions) execCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
 			o.task.Namespace, o.code = args[0], args[1]
-			o.read(c)
+			if err := o.read(c); err != nil {
+				return err
+			}
 			limit := cmp.Or(c.Duration("timeout"), c.Lineage()[1].Duration("timeout")) // after or before the verb
 			limitsDetached := o.detach && c.IsSet("timeout")
 			if limit > taskopts.DefaultTimeout || limitsDetached { // otherwise the command cancels the cell in time

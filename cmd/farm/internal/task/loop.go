@@ -21,6 +21,11 @@ func (o *stepOptions) setRounds(text string) (err error) {
 	return err
 }
 
+func (o *stepOptions) setStoreEvery(text string) (err error) {
+	o.storeEvery, err = view.ParseStoreEvery(text)
+	return err
+}
+
 // warnOfLoop warns before other work runs among the tasks of a loop.
 func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, names ...string) error {
 	warning, err := view.LoopWarning(ctx, conn.Client, names)
@@ -41,7 +46,13 @@ func (a *actions) showRounds() (watch func(*tasks.Loop), end func()) {
 	bar := a.io.Progress(func() string { return *line.Load() })
 	var problem, shown string
 	var since time.Time
+	var news view.LoopNews
 	watch = func(l *tasks.Loop) {
+		for _, text := range news.Next(l) {
+			resume := bar.Pause()
+			a.io.Message("%s", console.Visible(text))
+			resume()
+		}
 		if l.Problem != problem {
 			problem, since = l.Problem, time.Now()
 		}
@@ -66,11 +77,12 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	watch, endBar := s.showRounds()
 	cmdline.NeedsCleanup(ctx)
 	report, err := group.Step(ctx, t, tasks.StepOptions{
-		Rounds: o.rounds,
-		Detach: o.detach,
-		Cancel: !o.detach,
-		Resume: resumed,
-		Watch:  watch,
+		Rounds:     o.rounds,
+		StoreEvery: o.storeEvery,
+		Detach:     o.detach,
+		Cancel:     !o.detach,
+		Resume:     resumed,
+		Watch:      watch,
 		Result: func(ns string, info *tasks.Info, err error) {
 			endBar()
 			if !o.detach {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -20,13 +21,14 @@ import (
 
 // stepOptions are the options that "farm exec" and "farm submit" share.
 type stepOptions struct {
-	messages bool
-	rounds   int // 0 for a plain step
-	resume   string
-	detach   bool
-	json     bool
-	outDir   string // has a folder for each namespace of a selection
-	addr     string
+	messages   bool
+	rounds     int // 0 for a plain step
+	storeEvery time.Duration
+	resume     string
+	detach     bool
+	json       bool
+	outDir     string // has a folder for each namespace of a selection
+	addr       string
 
 	verb string
 	kept []string // the flags, without those that name the step and its namespaces
@@ -42,11 +44,18 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 		&cli.GenericFlag{Name: "rounds", Value: cmdline.Setter(o.setRounds),
 			Usage: "let the farm repeat the step with its messages `N` times, or until all namespaces call farm.VoteToStop. " +
 				"This loop outlives the command, and Ctrl-C stops it between two rounds. The same command with the same --id continues it"},
+		&cli.GenericFlag{Name: "store-every", Value: cmdline.Setter(o.setStoreEvery),
+			Usage: "with --rounds, store the variables only every `TIME`, such as 1m, and at the end, instead of after each task. " +
+				"Rounds that change much data become far faster. The rounds since the last store repeat after the loss of a worker, " +
+				"with any effects outside the farm, and a failure drops them"},
 	}
 }
 
 // read takes the remaining options from the command line.
-func (o *stepOptions) read(c *cli.Context) {
+func (o *stepOptions) read(c *cli.Context) error {
+	if o.storeEvery > 0 && o.rounds == 0 {
+		return cmdline.UsageErrorf("%s: --store-every needs --rounds", c.Command.Name)
+	}
 	o.addr, o.json = c.String("addr"), c.Bool("json")
 	o.verb, o.args = c.Command.Name, c.Args().Slice()
 	words := c.Lineage()[1].Args().Tail()
@@ -62,6 +71,7 @@ func (o *stepOptions) read(c *cli.Context) {
 		}
 		words = words[length:]
 	}
+	return nil
 }
 
 // isSwitch reports whether the flag with a name takes no value.

@@ -54,7 +54,9 @@ func (a *actions) submitCommand() *cli.Command {
 				return err
 			}
 			o.File = strings.Join(args, "")
-			o.read(c)
+			if err := o.read(c); err != nil {
+				return err
+			}
 			if err := o.validate(); err != nil {
 				return err
 			}

@@ -69,6 +69,8 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		if l.Cells+l.Messages > 0 {
 			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", l.Cells, l.Messages))
 		}
+		line("stores", view.LoopStores(l))
+		line("losses", view.LoopLosses(l))
 		line("started", object.Started)
 		line("changed", object.Changed)
 		line("problem", l.Problem)

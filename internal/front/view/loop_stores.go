@@ -1,0 +1,89 @@
+package view
+
+import (
+	"fmt"
+
+	"farm/tasks"
+)
+
+// This file has the texts about loops with --store-every.
+
+// hasUnstoredRounds reports whether a loop is ahead of its namespaces, or has failed there.
+func hasUnstoredRounds(l *tasks.Loop) bool {
+	switch {
+	case l.StoreEvery == 0:
+		return false
+	case l.State == tasks.Failed:
+		return l.FailedRound > l.Done+1
+	}
+	return l.State == tasks.Running && (l.Storing || l.RunningRound > l.Done+1)
+}
+
+// unstoredSummary is LoopSummary for a loop with unstored rounds.
+func unstoredSummary(l *tasks.Loop) string {
+	verb, round := "runs", l.RunningRound
+	switch {
+	case l.State == tasks.Failed:
+		verb, round = "has failed in", l.FailedRound
+	case l.Stopping:
+		verb = "will stop after storing"
+	case l.Storing:
+		verb = "stores"
+	}
+	return fmt.Sprintf("loop %s %s round %d of %d; the namespaces show round %d", l.ID, verb, round, l.Rounds, l.Done)
+}
+
+// LoopStores describes the stores of a loop for "farm task show". It returns "" without --store-every.
+func LoopStores(l *tasks.Loop) string {
+	if l.StoreEvery == 0 {
+		return ""
+	}
+	text := fmt.Sprint("every ", l.StoreEvery)
+	if !l.Stored.IsZero() {
+		text += fmt.Sprintf("; round %d was stored at %s", l.Done, Time(l.Stored))
+	}
+	if l.StoresBecause != "" {
+		text += "; recent rounds were stored sooner, because " + l.StoresBecause
+	}
+	return text
+}
+
+// LoopLosses describes the losses of a loop, or returns "".
+func LoopLosses(l *tasks.Loop) string {
+	if l.Losses == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d; the newest: %s", l.Losses, l.LastLoss)
+}
+
+// maxToldReasons limits the reasons for early stores that one LoopNews tells.
+const maxToldReasons = 10
+
+// LoopNews finds what a user who waits for a loop must be told. The zero value is ready.
+type LoopNews struct {
+	hasBegun bool
+	losses   int
+	reasons  map[string]bool // the told values of StoresBecause
+	toldStop bool
+}
+
+// Next returns the lines for the events since the last call. Losses before the first call are no news.
+func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
+	if !n.hasBegun {
+		n.hasBegun, n.losses, n.reasons = true, l.Losses, map[string]bool{}
+	}
+	if l.Losses > n.losses {
+		n.losses = l.Losses
+		lines = append(lines, fmt.Sprintf("loop %s repeats the rounds since its last store: %s", l.ID, l.LastLoss))
+	}
+	isNewReason := l.StoresBecause != "" && !n.reasons[l.StoresBecause]
+	if isNewReason && len(n.reasons) < maxToldReasons {
+		n.reasons[l.StoresBecause] = true
+		lines = append(lines, fmt.Sprintf("loop %s stores more often than every %v, because %s", l.ID, l.StoreEvery, l.StoresBecause))
+	}
+	if l.Stopping && hasUnstoredRounds(l) && !n.toldStop {
+		n.toldStop = true
+		lines = append(lines, fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound))
+	}
+	return lines
+}

@@ -1,0 +1,54 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+const (
+	// maxStoreEvery is the greatest StepOptions.StoreEvery.
+	maxStoreEvery = 24 * time.Hour
+	// storePatience is the time for which an interrupted call waits until the store begins.
+	storePatience = 20 * time.Second
+	// maxStoreWait limits the whole wait of an interrupted call.
+	maxStoreWait = 5 * time.Minute
+)
+
+// checkStoreEvery checks the options of a step with StoreEvery.
+func (c *Client) checkStoreEvery(ctx context.Context, o *StepOptions) error {
+	switch {
+	case o.Rounds == 0:
+		return fmt.Errorf("%w: --store-every (StoreEvery) needs --rounds (Rounds)", ErrInvalid)
+	case o.StoreEvery < 0 || o.StoreEvery > maxStoreEvery:
+		const text = "%w: --store-every (StoreEvery) is %v, but must be positive and at most %v"
+		return fmt.Errorf(text, ErrInvalid, o.StoreEvery, maxStoreEvery)
+	}
+	// A node of an earlier release would ignore the option.
+	return c.conn.Require(ctx, feature.StoreEvery)
+}
+
+// readStores fills the fields of a loop with StoreEvery.
+func (l *Loop) readStores(x *api.Step) {
+	if x.StoreEvery == 0 {
+		return
+	}
+	l.StoreEvery = time.Duration(x.StoreEvery)
+	l.RunningRound = int(x.RunningRound)
+	l.Storing = x.Storing
+	l.Stored = unixTime(x.StoredAt)
+	l.Losses = int(x.Losses)
+	l.LastLoss = x.LastLoss
+	l.StoresBecause = x.StoresBecause
+}
+
+// shownRound returns the words that Err adds if the failure has dropped earlier rounds, or "".
+func (l *Loop) shownRound() string {
+	if l.StoreEvery == 0 || l.FailedRound <= l.Done+1 {
+		return ""
+	}
+	return fmt.Sprintf("; the namespaces show round %d", l.Done)
+}

@@ -1,0 +1,101 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/internal/dev/faketime"
+	"farm/tasks/internal/fake"
+)
+
+// storingNode has one loop. After a stop, its round takes the time round, and its store the time store.
+type storingNode struct {
+	level        uint64
+	round, store time.Duration
+	opened       atomic.Pointer[api.OpenStep]
+	stopped      atomic.Pointer[time.Time]
+}
+
+func (f *storingNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+	switch op := c.Op.(type) {
+	case *api.Call_Status:
+		r := fake.Default(n, st, c)
+		r.GetStatus().Level = f.level
+		return r
+	case *api.Call_OpenStep:
+		f.opened.Store(op.OpenStep)
+	case *api.Call_ChangeStep:
+		f.stopped.Store(new(time.Now()))
+	case *api.Call_GetStep:
+	default:
+		return &api.Reply{}
+	}
+	x := &api.Step{Id: "heat", State: "running", Rounds: 99, Done: 10, RunningRound: 17}
+	x.StoreEvery = f.opened.Load().GetStoreEvery()
+	if stopped := f.stopped.Load(); stopped != nil {
+		x.Stopping, x.Storing = true, time.Since(*stopped) >= f.round
+		if time.Since(*stopped) >= f.round+f.store {
+			x.State, x.Done, x.Stopping, x.Storing = "cancelled", 17, false, false
+		}
+	}
+	return &api.Reply{Result: &api.Reply_Step{Step: x}}
+}
+
+func TestStoreEveryIsChecked(t *testing.T) {
+	for _, row := range []struct {
+		level   uint64
+		options StepOptions
+		want    string
+	}{
+		{10, StepOptions{StoreEvery: time.Minute}, "needs --rounds"},
+		{10, StepOptions{StoreEvery: -time.Minute, Rounds: 5}, "must be positive"},
+		{10, StepOptions{StoreEvery: maxStoreEvery + 1, Rounds: 5}, "at most 24h"},
+		{9, StepOptions{StoreEvery: time.Minute, Rounds: 5}, "needs feature level 10"},
+	} {
+		faketime.Test(t, func(t *testing.T) {
+			node := &storingNode{level: row.level}
+			c := dialFake(t, Options{}, fake.Start(t, node.answer))
+			_, err := c.View("a").Step(testContext(t), Task{Source: "1"}, row.options)
+			if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), row.want) || node.opened.Load() != nil {
+				t.Errorf("got the error %v and the request %v, want only %q", err, node.opened.Load(), row.want)
+			}
+		})
+	}
+}
+
+func TestCancelledLoopWaitsForItsStore(t *testing.T) {
+	for name, row := range map[string]struct {
+		every, round, store time.Duration
+		want                State
+	}{
+		"long store":       {time.Minute, 2 * cancelTime, 3 * storePatience, Cancelled},
+		"endless round":    {time.Minute, 2 * storePatience, 0, Running},
+		"endless store":    {time.Minute, 0, 2 * maxStoreWait, Running},
+		"without the flag": {0, 2 * cancelTime, 0, Running},
+	} {
+		faketime.Test(t, func(t *testing.T) {
+			node := &storingNode{level: 10, round: row.round, store: row.store}
+			c := dialFake(t, Options{}, fake.Start(t, node.answer))
+			ctx, cancel := context.WithCancel(t.Context())
+			o := StepOptions{Rounds: 99, StoreEvery: row.every, Cancel: true, Watch: func(*Loop) { cancel() }}
+			report, err := c.View("a").Step(ctx, Task{ID: "heat", Source: "1"}, o)
+			cancel()
+			if report == nil || report.Loop.State != row.want || !errors.Is(err, context.Canceled) {
+				t.Errorf("%s: got %+v and %v, want a loop that is %s", name, report, err, row.want)
+			}
+		})
+	}
+}
+
+func TestErrorOfALoopNamesBothRounds(t *testing.T) {
+	x := &api.Step{Id: "heat", State: "failed", Done: 10, FailedRound: 17, StoreEvery: int64(time.Minute)}
+	x.Failed = []*api.Task{{Id: "heat-0", Namespace: "a", State: "failed", Error: &api.TaskError{Kind: "panic"}}}
+	if err := newLoop(x).Err(); !strings.Contains(err.Error(), "failed in round 17; the namespaces show round 10") {
+		t.Errorf("got %v", err)
+	}
+}
