@@ -63,6 +63,7 @@ type Attempt struct {
 	saves        bool       // it has sent a checkpoint
 
 	readOf *readCopy // nil unless it is a read
+	stretchPlace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
 	follower *Attempt  // transaction that waits for this one, see series.go
@@ -90,7 +91,13 @@ type Report struct {
 	Files   *io.SectionReader
 	Release func() // called when the report is no longer needed; can be nil
 
-	inherited []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
+	// In a stretch, an executor with processes names the one in which a successful attempt has run.
+	// Kept means that this process has not encoded the changes, see Attempt.MayKeep.
+	Process Process
+	Kept    bool
+
+	inherited  []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
+	itemChunks int           // number of Chunks at the end that SetChanges has added
 }
 
 func (r *Report) release() {

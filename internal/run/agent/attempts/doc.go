@@ -17,6 +17,18 @@
 // The tracker keeps no namespaces for transactions. A transaction that follows another one
 // gets them from the report of that one (series.go).
 //
+// # Drafts
+//
+// In a stretch of a loop, the changes of a namespace stay on the worker as a draft (draft.go). They
+// are in the items, or in one process that has not encoded them, the keeper. Before an executor gets
+// an attempt, the tracker compares its stretch, epoch and count with the draft. If they differ, the
+// tracker reports DRAFT_LOST. It also writes the report of a store, so an executor only runs code,
+// and lets keepers encode ([Tracker.Encoded]). An executor without processes needs to know nothing.
+//
+// Each doubt is a loss: a failure, an interrupted keeper, a success in another process. A copy with a
+// draft is never the base of another epoch or of a read, and an ordinary task gets it only after its
+// store. It leaves the memory as a whole, so no process can take the next copy for the one it knows.
+//
 // # Reads
 //
 // A read is an attempt without a task. It must see nothing uncommitted, so it runs on a separate

@@ -214,8 +214,9 @@ func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
 	d.Put[key], d.Large[key] = x.beginning, x
 }
 
-// splitLarge turns the large variables of the delta into lists of chunks.
-func (d *ItemDelta) splitLarge() {
+// SplitLarge turns the large variables of the delta into lists of chunks. It hashes them, so an
+// executor calls it without a lock, before Tracker.Encoded.
+func (d *ItemDelta) SplitLarge() {
 	for key, item := range d.Put {
 		if IsLarge(key, len(item)) {
 			d.PutLarge(key, SplitItem(item))
@@ -226,18 +227,26 @@ func (d *ItemDelta) splitLarge() {
 // SetChanges puts the changes of a namespace into a report, with the chunks of their large items. It modifies the
 // maps of the delta. smallBytes is as in CachedNamespace.
 func (r *Report) SetChanges(d ItemDelta, smallBytes int64) {
-	d.splitLarge()
-	r.Changes, r.Put, r.Delete = d, nil, d.Delete
-	for key, item := range d.Put {
-		it := &api.Item{Key: key, Value: item}
-		if x := d.Large[key]; x != nil {
+	d.SplitLarge()
+	others := len(r.Chunks)
+	r.Changes, r.Put, r.Delete = d, d.items(), d.Delete
+	for _, it := range r.Put {
+		if x := d.Large[it.Key]; x != nil {
 			it.Value, it.Parts = nil, transfer.EncodeManifest(&x.manifest)
 			r.addChunksOf(x)
 		}
-		r.Put = append(r.Put, it)
 	}
-	slices.SortFunc(r.Put, func(a, b *api.Item) int { return strings.Compare(a.Key, b.Key) })
 	r.Chunks = append(r.Chunks, ChunkItems(r.Put, smallBytes)...)
+	r.itemChunks = len(r.Chunks) - others
+}
+
+// items returns the changed items, sorted by key.
+func (d *ItemDelta) items() (put []*api.Item) {
+	for key, item := range d.Put {
+		put = append(put, &api.Item{Key: key, Value: item})
+	}
+	slices.SortFunc(put, func(a, b *api.Item) int { return strings.Compare(a.Key, b.Key) })
+	return put
 }
 
 func (r *Report) addChunksOf(x *LargeItem) {

@@ -35,6 +35,7 @@ type CachedNamespace struct {
 	fetching     bool
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	recent       *list.Element
+	draft        *draft // nil unless a stretch has changed the namespace, see draft.go
 
 	queue     []*Attempt // waiting attempts, in the leader's order
 	running   *Attempt
@@ -85,6 +86,9 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 	if t.NoChunks && slices.ContainsFunc(in.GetLoad().GetItems(), func(it *api.Item) bool { return it.Parts != nil }) {
 		return false
 	}
+	if ns != nil && ns.draft != nil && !t.leaveDraft(ns, a) {
+		ns = nil
+	}
 	switch {
 	case in.Load == nil:
 		if ns == nil || ns.Epoch != in.Epoch {
@@ -97,7 +101,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 		}
 		t.namespaces[ns.Name] = ns
 		ns.recent = t.recent.PushFront(ns)
-	case ns.Epoch == in.Epoch && ns.inUse():
+	case ns.Epoch == in.Epoch && (ns.inUse() || ns.draft != nil):
 		// The worker already has the namespace. A new leader sends it again, because it
 		// does not know that.
 	default:
@@ -139,7 +143,7 @@ func (t *Tracker) load(ns *CachedNamespace, in *api.Assign) bool {
 		}
 	}
 	if !t.NoChunks {
-		d.splitLarge()
+		d.SplitLarge()
 	}
 	var update *Update
 	if l.Since == 0 {
@@ -259,6 +263,7 @@ func (t *Tracker) undoReported(a *Attempt) {
 
 // undoFrom undoes the unsettled attempts of a namespace from the i-th one on.
 func (t *Tracker) undoFrom(ns *CachedNamespace, i int) {
+	ns.LoseDraft("the worker has undone a task before the stretch")
 	for _, a := range slices.Backward(ns.unsettled[i:]) {
 		if a.undo != nil {
 			ns.apply(*a.undo)
@@ -292,6 +297,7 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
+	ns.draft = nil
 	if ns.OnRemove != nil {
 		ns.OnRemove(ns)
 	}
@@ -333,15 +339,24 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 }
 
 // Evict removes the least recently used namespaces without attempts until the others fit
-// into a number of bytes.
+// into a number of bytes. Drafts leave last, because their loops must then repeat rounds.
 func (t *Tracker) Evict(limit int64) {
+	t.evict(limit, false)
+	t.evict(limit, true)
+}
+
+func (t *Tracker) evict(limit int64, drafts bool) {
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
-		if !ns.inUse() {
-			t.removeNamespace(ns)
-			t.out.Forgot(ns.Name)
+		if ns.inUse() || ns.hasOpenDraft(t.now) != drafts {
+			continue
 		}
+		if drafts {
+			t.evictedStretch = ns.draft.stretch
+		}
+		t.removeNamespace(ns)
+		t.out.Forgot(ns.Name)
 	}
 }
 

@@ -81,10 +81,11 @@ func (t *Tracker) next(q *slotQueue) *Attempt {
 			}
 		case ns.waitsIn == q:
 			ns.waitsIn = nil
-			if ns.canStart() && t.queueFor(ns.queue[0]) == q {
-				return ns.queue[0]
+			if !ns.canStart() || t.queueFor(ns.queue[0]) != q {
+				t.enqueue(ns) // its first attempt may have changed
+			} else if a := ns.queue[0]; t.admit(a) {
+				return a
 			}
-			t.enqueue(ns) // its first attempt may have changed
 		}
 	}
 }
@@ -130,7 +131,7 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
 // zero time means all. All attempts of a namespace are returned together, because they
 // cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
-// that its move would take.
+// that its move would take. A draft cannot move, so it waits for any time unless the worker drains.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.returnLate(&t.queue, before)
@@ -168,6 +169,10 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time) {
 			stay = ns.moveTime()
 		}
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
+			return true
+		}
+		mustLeave := t.Draining || before.IsZero()
+		if ns.canStart() && ns.queue[0].draft > 0 && !mustLeave {
 			return true
 		}
 		ns.waitsIn = nil

@@ -84,6 +84,9 @@ func (t *Tracker) followCommit(ns *CachedNamespace) {
 	if c == nil || len(c.waiting) == 0 || !isComplete {
 		return
 	}
+	if ns.draft != nil { // the leader also answers a store that it has not committed yet
+		return
+	}
 	c.Version, c.DeclarationsHash = ns.Version, ns.DeclarationsHash
 	c.Items, c.Large = maps.Clone(ns.Items), maps.Clone(ns.Large)
 	c.ItemBytes, c.SmallBytes = ns.ItemBytes, ns.SmallBytes

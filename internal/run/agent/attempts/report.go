@@ -16,6 +16,9 @@ const minBacklog = 2
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
 	a.leaveSlot()
+	if a.InStretch() {
+		t.finishInDraft(a, &r)
+	}
 	ns, wanted := a.Namespace, a.State == Running
 	if !wanted || ns == nil && !r.hasUpload() {
 		r.release()
@@ -52,6 +55,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 		ns.blockedBy = a
 	case r.Removes:
 		ns.blockedBy = a
+	case a.InStretch(): // the draft has the changes
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)
 		a.undo = &undo
@@ -72,7 +76,12 @@ func (t *Tracker) sendReport(a *Attempt) {
 		t.returnUndone(a)
 		return
 	}
-	for _, b := range a.Namespace.unsettled {
+	t.sendUnsettled(a.Namespace)
+}
+
+// sendUnsettled sends the reports of a namespace, up to the first one that waits for its upload.
+func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
+	for _, b := range ns.unsettled {
 		if !t.send(b) {
 			return
 		}

@@ -53,6 +53,8 @@ type Tracker struct {
 	calls       []*CheckpointCall // in the order of their numbers
 	lastCall    uint64            // number of the newest one
 	reads       reads
+
+	evictedStretch uint64 // of the last draft that Evict has removed
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -153,7 +155,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	}
 	t.attempts[a.Key] = a
 	t.hasNewWork = true
-	a.inStep = in.Step != nil
+	a.inStep, a.stretchPlace = in.Step != nil, stretchPlaceOf(in)
 	t.nameBytes += a.nameBytes()
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
@@ -209,7 +211,7 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 		return
 	}
 	if a.report.Removes && ns.blockedBy == a {
-		t.forgetRemoved(ns)
+		t.forget(ns)
 		return
 	}
 	if i := slices.Index(ns.unsettled, a); i >= 0 {
@@ -228,9 +230,10 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 	t.enqueue(ns)
 }
 
-// forgetRemoved drops a namespace after the leader has answered a report that removes it. The waiting attempts build on its
-// old content, so they go back. That is also right if the leader has treated the report as a failure.
-func (t *Tracker) forgetRemoved(ns *CachedNamespace) {
+// forget drops a namespace whose content is void: the leader has answered a report that removes it,
+// or has dropped its draft. The waiting attempts build on that content, so they go back. That is also
+// right if the leader has treated the removal as a failure.
+func (t *Tracker) forget(ns *CachedNamespace) {
 	t.returnQueue(ns)
 	t.discardAttempts(ns)
 	t.removeNamespace(ns)
@@ -244,6 +247,8 @@ func (t *Tracker) void(a *Attempt) {
 		return
 	case a.State == Running:
 		t.discard(a)
+	case a.State == Reported && a.InStretch():
+		t.voidInDraft(a)
 	case a.State == Reported && a.Namespace != nil:
 		t.undoReported(a)
 	}

@@ -1,0 +1,159 @@
+package attempts
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/wire/changes"
+)
+
+// reportBox is an outbox that also keeps the last report.
+type reportBox struct {
+	outbox
+	last *api.Complete
+}
+
+func (o *reportBox) ReportSoon(c *api.Complete) { o.Report(c) }
+func (o *reportBox) Report(c *api.Complete)     { o.last = c }
+
+// stretchTest runs the tasks of one stretch in the namespace n, which begins at version 1.
+type stretchTest struct {
+	*Tracker
+	out   *reportBox
+	tasks uint64
+	load  *api.Load // for the next assignment
+}
+
+func newStretchTest(items ...*api.Item) *stretchTest {
+	out := &reportBox{}
+	return &stretchTest{Tracker: New(out, 1), out: out, load: &api.Load{Version: 1, Items: items}}
+}
+
+func (s *stretchTest) assign(stores bool) {
+	place := &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores}
+	s.Handle(assign(&api.Assign{Task: fmt.Sprint("t", s.tasks), Namespace: "n", Epoch: 1, Load: s.load, Step: place}), time.Time{})
+	s.tasks++
+	s.load = nil
+}
+
+// run lets a task succeed with the given changes, and settles it.
+func (s *stretchTest) run(d ItemDelta) {
+	s.assign(false)
+	a := s.Next()
+	s.Start(a, nil, time.Time{})
+	r := Report{Complete: &api.Complete{Task: a.Task, Attempt: 1, Ending: api.Ending_SUCCESS}}
+	r.SetChanges(d, 0)
+	s.Finish(a, r, time.Time{})
+	s.settle(a, 2)
+}
+
+func TestStoreHasAllChangesOfTheDraft(t *testing.T) {
+	s := newStretchTest(&api.Item{Key: "v/same", Value: []byte("0")}, &api.Item{Key: "v/old", Value: []byte("0")})
+	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("1"), "v/brief": []byte("1")}, Delete: []string{"v/old"}})
+	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("2")}, Delete: []string{"v/brief"}})
+	if c := s.out.last; len(c.Put)+len(c.Delete) > 0 || c.Stretch != 7 || c.Draft != 1 {
+		t.Errorf("the second report is %v", c)
+	}
+	s.assign(true)
+	if a := s.Next(); a != nil {
+		t.Fatal("an executor gets the store of a draft without a keeper")
+	}
+	c := s.out.last
+	if len(c.Put) != 1 || string(c.Put[0].Value) != "2" || !slices.Equal(c.Delete, []string{"v/old"}) || c.Base != 1 || c.Draft != 2 {
+		t.Errorf("the store is %v", c)
+	}
+}
+
+// The farm has never seen the base of the patch.
+func TestOnlyTheStoreUploadsChunks(t *testing.T) {
+	var value []byte
+	for i := range 1 << 18 {
+		value = fmt.Append(value, i*i)
+	}
+	s := newStretchTest()
+	s.run(ItemDelta{Put: map[string][]byte{"v/a": value}})
+	var d ItemDelta
+	patch := changes.Patch{{From: 9, To: 10, Bytes: []byte("x")}}
+	d.PutLarge("v/a", s.namespaces["n"].Large["v/a"].Patch(patch))
+	s.run(d)
+	if s.HasUploads(Small) {
+		t.Fatal("a task in a stretch uploads its variables")
+	}
+	s.assign(true)
+	s.Next()
+	var uploaded []byte
+	chunks := map[chunk.Hash][]byte{}
+	for _, c := range s.TakeUploads(Small)[0].Upload().Chunks {
+		chunks[c.Hash] = c.Bytes
+	}
+	for _, h := range d.Large["v/a"].manifest.Chunks {
+		uploaded = append(uploaded, chunks[h]...)
+	}
+	if !bytes.Equal(uploaded, patch.Apply(value)) {
+		t.Errorf("the upload has %d of %d bytes", len(uploaded), len(value))
+	}
+}
+
+func TestDraftWaitsForItsSlot(t *testing.T) {
+	s := newStretchTest()
+	s.run(ItemDelta{})
+	s.assign(false)
+	s.out.outbox = nil
+	s.ReturnWaiting(time.Time{}.Add(time.Hour))
+	s.out.expect(t)
+	s.Draining = true
+	s.ReturnWaiting(time.Time{}.Add(time.Hour))
+	s.out.expect(t, "return t1.1")
+}
+
+func TestDraftIsEvictedLastUntilItIsAbandoned(t *testing.T) {
+	for age, want := range map[time.Duration]string{draftTime - 1: "forgot other", draftTime: "forgot n"} {
+		s := newStretchTest()
+		s.run(ItemDelta{})
+		s.Handle(assign(&api.Assign{Task: "x", Namespace: "other", Load: &api.Load{Version: 1}}), time.Time{}.Add(age))
+		s.ReturnWaiting(time.Time{})
+		s.out.outbox = nil
+		s.Evict(s.MemoryBytes - 1)
+		s.out.expect(t, want)
+	}
+}
+
+func TestEvictedDraftNamesTheMemory(t *testing.T) {
+	s := newStretchTest()
+	s.run(ItemDelta{})
+	s.Evict(0)
+	s.load = &api.Load{Version: 1}
+	s.assign(false)
+	s.Next()
+	if c := s.out.last; c.Ending != api.Ending_DRAFT_LOST || !bytes.Contains([]byte(c.Cause), []byte("memory")) {
+		t.Errorf("the report is %v", c)
+	}
+}
+
+func TestReadsDoNotFollowAStore(t *testing.T) {
+	committed := &api.Item{Key: "v/a", Value: []byte("committed")}
+	s := newStretchTest(committed)
+	s.run(ItemDelta{Put: map[string][]byte{"v/a": []byte("drafted")}})
+	s.assign(true)
+	s.Next()
+	s.Handle(assign(&api.Assign{Read: 1, Namespace: "n", Load: &api.Load{Version: 1, Items: []*api.Item{committed}}}), time.Time{})
+	s.settle(s.attempts[Key{"t1", 1}], 3)
+	if c := s.reads.copies["n"]; string(c.Items["v/a"]) != "committed" || c.Version != 1 {
+		t.Errorf("a read sees %q at version %d", c.Items["v/a"], c.Version)
+	}
+}
+
+func TestCheckpointBelongsToItsDraft(t *testing.T) {
+	bases := map[string]bool{}
+	for _, place := range []*api.StepPlace{nil, {Stretch: 1}, {Stretch: 1, Draft: 1}, {Stretch: 2}} {
+		bases[string(basisOf(&api.Assign{Step: place}))] = true
+	}
+	if len(bases) != 4 {
+		t.Errorf("four states have %d bases", len(bases))
+	}
+}
