@@ -11,7 +11,7 @@ import (
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{stagedPrefix, savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
@@ -53,6 +53,12 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 	case "i/":
 		it, _ := readItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
+	case stagedPrefix:
+		member, c := decodeStaged(b)
+		for _, it := range c.Put {
+			values = append(values, it.Manifest)
+		}
+		return "the store of namespace " + member, values
 	case "u/", savedPrefix:
 		for _, it := range mustUndo(b).previous {
 			values = append(values, it.Manifest)

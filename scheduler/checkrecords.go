@@ -36,6 +36,13 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := readItem(b)
 		return s.blobs.chunks.checkComplete(it.Manifest)
 	})
+	each(stagedPrefix, func(_ string, b []byte) error {
+		_, c := decodeStaged(b)
+		if r := s.blobs.chunks.deltaExists(&c); r.Code != OK {
+			return errors.New(r.Detail)
+		}
+		return nil
+	})
 	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
 	for _, t := range s.live.where((*TaskRecord).hasFurtherRecords) {
 		bodies.add(t)

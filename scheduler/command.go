@@ -171,6 +171,9 @@ const (
 	Disturbed Status = 34
 	// Elsewhere means that the worker does not see the folder that the task needs, see worker_folder.go.
 	Elsewhere Status = 35
+	// DraftLost means that the worker lacks the draft on which the task must run. It needs feature
+	// level 10, see steps_stretch.go.
+	DraftLost Status = 36
 )
 
 func (s Status) known(level uint64) bool {
@@ -234,6 +237,9 @@ type Complete struct {
 	Replies []string
 	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
 	VotesToStop bool
+	// Stretch and Draft name the draft on which a task has succeeded, as in the type Draft. They need
+	// feature level 10, unless Stretch is 0.
+	Stretch, Draft uint64
 }
 
 // AttemptRef identifies an attempt of a task.

@@ -17,7 +17,9 @@ const (
 	extYield      = 9  // Complete.Yield
 	extStep       = 10 // Submit.Step
 	extVote       = 11 // Complete.VotesToStop
-	extNewest     = extVote
+	extDraft      = 12 // Complete.Stretch and Complete.Draft
+	extStoreEvery = 13 // OpenStep.StoreEvery
+	extNewest     = extStoreEvery
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -27,6 +29,8 @@ func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 	case *Submit:
 		return c.setExtension(tag, value)
 	case *Complete:
+		return c.setExtension(tag, value)
+	case *OpenStep:
 		return c.setExtension(tag, value)
 	}
 	return false
@@ -132,6 +136,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.VotesToStop {
 		w.put(extVote, nil)
 	}
+	if c.Stretch != 0 {
+		w.put(extDraft, wire.AppendUint(wire.AppendUint(nil, c.Stretch), c.Draft))
+	}
 	return w.out
 }
 
@@ -141,8 +148,27 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 		c.Yield = readYield(value)
 	case extVote:
 		c.VotesToStop = true
+	case extDraft:
+		c.Stretch, c.Draft = value.Uint(), value.Uint()
+		return c.Stretch != 0
 	default:
 		return false
 	}
 	return true
+}
+
+func (c *OpenStep) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.StoreEvery != 0 {
+		w.put(extStoreEvery, wire.AppendInt(nil, c.StoreEvery))
+	}
+	return w.out
+}
+
+func (c *OpenStep) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extStoreEvery {
+		return false
+	}
+	c.StoreEvery = value.Int()
+	return c.StoreEvery != 0
 }

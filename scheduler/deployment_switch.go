@@ -72,6 +72,7 @@ func (s *State) deploy(c *Deploy) Result {
 		s.switchPattern(p)
 	}
 	s.dropAverages()
+	s.loseDeployedStretches()
 	return Result{Code: OK}
 }
 

@@ -36,6 +36,7 @@ type history struct {
 	tokens      map[string]string // the newest ID for each name
 	maps        map[string]dice   // chooses the options of a map's tasks, by job
 	reads       map[AttemptRef][]Stamp
+	drafts      map[AttemptRef]Draft
 	incarnation uint64
 	recent      [][]byte // encoded commands
 	lastStep    string
@@ -68,7 +69,7 @@ var entryBegins Command = &Tick{}
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
-	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}}
+	return []promise{newMail(), newInputOrder(), newTurns(), bookings{}, foldedResults{}, newStretchWatch()}
 }
 
 type faultKind string
@@ -88,7 +89,7 @@ type fault struct {
 
 func newHistory(p *plan, level uint64) *history {
 	return &history{plan: p, level: level, isAlone: level < NewestLevel, dice: dice(p.seed), now: 1e18, tokens: map[string]string{},
-		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, tookEffect: map[string]bool{}}
+		maps: map[string]dice{}, reads: map[AttemptRef][]Stamp{}, drafts: map[AttemptRef]Draft{}, tookEffect: map[string]bool{}}
 }
 
 func (h *history) play() *history {

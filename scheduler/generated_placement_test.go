@@ -211,7 +211,8 @@ func (b bookings) follow(h *history, e *event) {
 		}
 	}
 	for _, x := range e.effects {
-		if x.Kind == Assigned && x.Task.State == Running {
+		waitsOnHolder := x.Kind == Assigned && h.s.DraftOf(x.Task).Count > 0 // that worker starts it when it has the resources
+		if x.Kind == Assigned && x.Task.State == Running && !waitsOnHolder {
 			b.check(h, h.s.Worker(x.Worker), x.Task)
 		}
 	}

@@ -38,6 +38,8 @@ var setbacks = []behaviour{
 	{"failure", 6, always, (*attempt).failInputs},
 	{"permanent failure", 14, always, func(a *attempt) { a.Status, a.Cause = Permanent, "compile: x" }},
 	{"unfit worker", 12, always, func(a *attempt) { a.Status, a.Cause = oneOf(a.history, "fault", Unfit, Disturbed), "sick" }},
+	{"lost draft", 12, (*attempt).hasDraft, func(a *attempt) { a.Status, a.Cause = DraftLost, "killed" }},
+	{"outdated draft", 12, (*attempt).hasDraft, func(a *attempt) { a.Draft++ }},
 	{"snooze", 6, (*attempt).isHandler, func(a *attempt) { a.Status, a.Wait = Snoozed, a.duration("snooze") }},
 	{"wait for a change", 8, (*attempt).canWait, (*attempt).block},
 	{"further import", 10, (*attempt).canImport, func(a *attempt) {
@@ -135,6 +137,7 @@ func (h *history) newAttempt(t *TaskRecord) *attempt {
 	} else if t.Home() != "" {
 		c.Epoch = t.Epoch
 	}
+	c.Stretch, c.Draft = h.drafts[attemptOf(t)].Stretch, h.drafts[attemptOf(t)].Count
 	if t.IsTransaction() {
 		c.Access = &Access{Reads: h.reads[attemptOf(t)]}
 	}
@@ -196,6 +199,7 @@ func (a *attempt) deliver() bool {
 	if a.Status == Success && a.task.Job != "" {
 		a.InputsDone, a.Outcome = uint64(a.inputs), outcomeOf(a.inputs, -1)
 	}
+	a.keepDraft()
 	if apiconv.MayDivide(a.Complete) {
 		apiconv.AddParts(a.s, a.Complete)
 	}

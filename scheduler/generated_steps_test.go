@@ -139,6 +139,10 @@ func (h *history) runLoop(id string) bool {
 	}
 	c.Task = h.code("", c.Group[0])
 	c.Task.Namespace = ""
+	if h.uses("store now and then", 2) {
+		c.StoreEvery = oneOf(h, "interval", second/2000, 60*second, 60*second)
+		c.Rounds += uint64(2 + h.roll("further rounds", 8))
+	}
 	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {
 		if x.State == Running && !h.uses("repeated loop", 4) {
 			return false

@@ -17,6 +17,7 @@ import (
 //	history, records, trace    two replicas apply its commands
 //	tasks, jobs, steps,        the actions of users and operators, by subject
 //	services, access, operation
+//	stretches                  loops that store now and then, with their promises
 //	queries, damage            two larger actions: all questions, and commands with a wrong byte
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do
@@ -28,8 +29,8 @@ import (
 // A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.
 
 // subjects has all actions. Each history concentrates on one subject.
-var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &serviceSubject,
-	&accessSubject, &workerSubject, &operationSubject}
+var subjects = []*subject{&taskSubject, &transactionSubject, &jobSubject, &turnSubject, &stepSubject, &loopSubject, &stretchSubject,
+	&serviceSubject, &accessSubject, &workerSubject, &operationSubject}
 
 // maxSearched is the number of fixed seeds among which a test must find the cases that it needs.
 const maxSearched = 1000

@@ -373,6 +373,9 @@ const (
 	// revisedShares is the level from which a deployed call changes its share when its loop changes its
 	// needs or resources. See changeDemand.
 	revisedShares = 10
+
+	// storedStretches is the level from which a loop can store its variables only now and then. See steps_stretch.go.
+	storedStretches = 10
 )
 
 // RaiseLevel raises the feature level.

@@ -80,7 +80,7 @@ func (s *State) mustHold(t *TaskRecord) bool {
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
 	followsWake := s.pending.wakesIn(t) && !s.pause.on // a removal cannot wait for the end of a pause
-	return isDoomed || s.steps.isEnding(t) || followsWake
+	return isDoomed || s.steps.isEnding(t) || followsWake || s.readsCommitting(t)
 }
 
 // Below the level revokedCancellations, a task that is being cancelled can return to its queue.

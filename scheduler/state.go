@@ -284,7 +284,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		deployments:  deploymentList{rec: rec},
-		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, cellsIn: map[string]int{}},
+		steps:        stepStore{rec: rec, open: map[string]*stepRecord{}, members: map[string]*stepRecord{}, cellsIn: map[string]int{}},
 		latecomers:   newLatecomers(),
 		otherTimers:  otherTimers{},
 		messages:     messageList{},

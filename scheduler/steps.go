@@ -19,6 +19,7 @@ import (
 //	steps_tasks.go   tasks join and leave their step
 //	steps_order.go   messages are held until they may run
 //	steps_loop.go    rounds
+//	steps_stretch.go rounds whose variables are stored together
 //	steps_resume.go  failed tasks run again with other code
 //	steps_end.go     ChangeStep stops, undoes or removes a step
 //	steps_undo.go    an undo keeps the messages of senders that it does not restore
@@ -60,7 +61,8 @@ type stepRecord struct {
 	task  *Submit  // the cell of a loop, or the code and options of a resumption; can be nil
 
 	stepProgress
-	parts []partFlags // by position
+	parts   []partFlags // by position
+	stretch stretches
 
 	// The other fields exist only in an open step, and follow from the records.
 	positions   map[string]int
@@ -132,7 +134,7 @@ func (x *stepRecord) isUndoneForGood() bool { return x.undone && (x.tookBack || 
 func (x *stepRecord) cellID(round uint64, position int) string {
 	switch {
 	case x.isLoop():
-		return x.id + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.serial, 36)
+		return x.id + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.suffixOf(round), 36)
 	case x.alone && position == int(x.aloneAt):
 		return x.id
 	}
@@ -181,6 +183,9 @@ func (s *State) advanceStep(x *stepRecord) {
 	if s.steps.open[x.id] != x {
 		return
 	}
+	if x.stretch.phase == lost {
+		s.revokeStretch(x)
+	}
 	if s.pause.on && !x.ending {
 		s.putOffStep(x)
 		return
@@ -191,7 +196,11 @@ func (s *State) advanceStep(x *stepRecord) {
 	if x.isIdle() && x.active+clientPatience <= s.Clock {
 		x.seal()
 	}
+	if x.stretch.phase == discarding {
+		s.dropStretch(x)
+	}
 	switch {
+	case x.stretch.phase == discarding:
 	case x.ending:
 		s.endTasksOf(x)
 	case x.undone:
@@ -208,7 +217,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	case x.isOver(s.Clock):
 		s.releaseCode(x)
 		s.steps.close(x, s.Clock)
-	case !s.mayDo(stepping):
+	case !s.mayDo(stepping), x.stretch.phase == committing:
 		s.steps.setWake(x, max(s.Clock, 1))
 	default:
 		s.steps.setWake(x, x.nextTimeout(s.Clock))

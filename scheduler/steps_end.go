@@ -47,12 +47,13 @@ func (s *State) changeStep(c *ChangeStep) Result {
 		x.seal()
 	case StopStep:
 		x.stopping = true
-		if x.created == 0 && x.round > x.done { // the round still waits for its first cell
+		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first cell
 			x.round, x.refusal, x.refused = x.done, "", false
 		}
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
+		s.abandonStretch(x)
 		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.partsToRestore(x)) > 0
 		if !x.isLoop() {
 			x.undoneBy = s.access.actor
@@ -80,7 +81,8 @@ func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 	case c.Change == SealStep || c.Change == StopStep:
 		return Result{Code: OK}
 	}
-	if running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x }); len(running) > 0 {
+	running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x })
+	if len(running) > 0 || x.stretch.phase == committing {
 		if x.isLoop() {
 			return refuse(Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.id)
 		}
@@ -131,7 +133,7 @@ func (x *stepRecord) hasChangedPart() bool {
 // isEnding reports whether a later portion will remove a live task.
 func (l *stepStore) isEnding(t *TaskRecord) bool {
 	x := l.of(t)
-	return x != nil && x.ending
+	return (x != nil && x.ending) || l.isDropped(t)
 }
 
 // endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as

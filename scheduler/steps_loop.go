@@ -12,7 +12,7 @@ import (
 // not kept (see storeFinished).
 
 func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
-func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round }
+func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round && x.failed == 0 }
 func (x *stepRecord) needsRepair() bool  { return x.failed > 0 || x.refused }
 func (x *stepRecord) lacksCells() bool   { return x.created < uint64(len(x.group)) }
 
@@ -25,16 +25,19 @@ func (s *State) withholdStalled(x *stepRecord) {
 
 // advanceLoop is the part of advanceStep for a loop.
 func (s *State) advanceLoop(x *stepRecord) {
+	if !s.advanceStretch(x) {
+		return
+	}
 	s.withholdStalled(x)
 	isComplete := x.live == 0 && !x.lacksCells() && !x.needsRepair()
 	if x.round > x.done && isComplete {
-		x.done = x.round
-		x.agreed = len(x.positionsWith(partVoted)) == len(x.group)
+		s.endRound(x)
 	}
 	if x.round == x.done {
-		if x.hasSucceeded() || x.stopping {
+		if x.hasSucceeded() || x.stopping || x.failed > 0 {
 			return
 		}
+		s.beginStretch(x)
 		x.beginRound()
 	}
 	s.createCells(x)
@@ -42,10 +45,35 @@ func (s *State) advanceLoop(x *stepRecord) {
 		return
 	}
 	if x.inWave[x.wave] == 0 && x.live > 0 {
+		if x.stretch.phase == drafting && x.stretch.wanted == byMessage {
+			x.stretch.explain(byMessage)
+			s.beginStore(x)
+			return
+		}
 		x.wave = x.nextWave(s.Level)
 	}
 	s.admitWave(x)
 }
+
+// endRound follows the success of all tasks of a round.
+func (s *State) endRound(x *stepRecord) {
+	if x.stretch.phase == drafting {
+		s.endDraftedRound(x)
+		return
+	}
+	s.storeRounds(x, x.round)
+	x.agreed = x.allHaveVoted()
+}
+
+// storeRounds records that the namespaces show all rounds up to done.
+func (s *State) storeRounds(x *stepRecord, done uint64) {
+	x.done = done
+	if h := &x.stretch; h.every != 0 {
+		h.storedAt, h.proven = s.Clock, true
+	}
+}
+
+func (x *stepRecord) allHaveVoted() bool { return len(x.positionsWith(partVoted)) == len(x.group) }
 
 // nextWave returns the wave that follows an empty one. Several can be empty: if a request expires
 // while the loop still withholds it, the only task left is its reply, two waves behind the cells.
@@ -69,6 +97,7 @@ func (x *stepRecord) nextWave(level uint64) uint64 {
 func (x *stepRecord) beginRound() {
 	x.round++
 	x.created, x.wave, x.resumed = 0, 0, 0
+	x.stretch.failedRound = 0
 	for i := range x.parts {
 		x.parts[i] &^= partVoted
 	}
@@ -83,17 +112,36 @@ func (s *State) createCells(x *stepRecord) {
 		if r.Code == OK && position == 0 && s.memoryIsFull() && s.addsToBacklog(cell) {
 			r = s.lackOfMemory(x.by)
 		}
-		x.refusal = r.Detail
-		if r.Code != OK {
-			x.refused = !r.Passing
+		if !s.mayCreateCell(x, r) {
 			return
 		}
-		earlier := s.Task(x.cellID(x.round-1, position))
-		if earlier != nil && !s.retention.needed(earlier.ID, s.moment()) {
-			s.forgetFinished(earlier)
+		if !x.stretch.isOpen() || x.round-1 > x.done { // after a loss, the stored round has the results again
+			s.forgetCell(x, x.round-1, position)
 		}
 		s.createCell(x, cell)
 		x.created++
+	}
+}
+
+// mayCreateCell records the result of checking a cell, and reports whether it is OK. A stretch cannot
+// wait for a repair, so an ordinary round must meet that refusal again.
+func (s *State) mayCreateCell(x *stepRecord, r Result) bool {
+	x.refusal = r.Detail
+	if r.Code == OK {
+		return true
+	}
+	x.refused = !r.Passing
+	if x.refused {
+		s.loseStretch(x, r.Detail)
+	}
+	return false
+}
+
+// forgetCell removes the finished cell of a round, unless something still needs it.
+func (s *State) forgetCell(x *stepRecord, round uint64, position int) {
+	t := s.Task(x.cellID(round, position))
+	if t != nil && !t.stallsLoop() && !s.retention.needed(t.ID, s.moment()) {
+		s.forgetFinished(t)
 	}
 }
 
@@ -107,7 +155,7 @@ func (s *State) createCell(x *stepRecord, cell *Submit) {
 func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
 	c := x.task.in(x.id, x.group[position]) // no client could use the real ID
 	c.Options = c.Options.clone()
-	c.Options.Needs = kinds.WithLevel(c.Options.Needs, recordedSteps)
+	c.Options.Needs = x.withLevel(c.Options.Needs)
 	s.SetDetached(c)
 	r := s.ownCodeAllowed(c)
 	c = s.withProgram(c, nil)
@@ -129,7 +177,15 @@ func (x *stepRecord) lendOptions(t *TaskRecord) {
 	}
 	t.Timeout = cmp.Or(t.Timeout, x.task.Timeout)
 	t.Options.Requires = cmp.Or(t.Options.Requires, x.task.Options.Requires)
-	t.Options.Needs = kinds.WithLevel(t.Options.Needs, recordedSteps)
+	t.Options.Needs = x.withLevel(t.Options.Needs)
+}
+
+// withLevel adds the feature level that a worker needs for the tasks of a loop.
+func (x *stepRecord) withLevel(needs []string) []string {
+	if x.stretch.every != 0 || x.stretch.isOpen() {
+		return kinds.WithLevel(needs, storedStretches)
+	}
+	return kinds.WithLevel(needs, recordedSteps)
 }
 
 // countVote records that a task which succeeds wants its loop to end.

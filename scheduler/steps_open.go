@@ -21,10 +21,14 @@ type OpenStep struct {
 	// Task is the cell of a loop, without ID and namespace. With Resume, the failed messages run again
 	// with its program and options. A plain step has it only for that purpose.
 	Task *Submit
+	// StoreEvery is the time in nanoseconds after which a loop stores its variables. With 0, each task
+	// stores them. Other values need feature level 10, see steps_stretch.go.
+	StoreEvery int64
 }
 
 // AppendTo implements Command.
 func (c *OpenStep) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
 	b = appendStrings(wire.AppendString(append(b, cmdOpenStep), c.ID), c.Group)
 	b = wire.AppendBool(wire.AppendBool(b, c.Watched), c.Resume)
 	return appendStepTask(wire.AppendUint(b, c.Rounds), c.Task)
@@ -48,6 +52,9 @@ func (s *State) openStep(c *OpenStep) Result {
 		return noSteps()
 	}
 	if r := c.check(s.Level); r.Code != OK {
+		return r
+	}
+	if r := storeEveryAllowed(c, c.Task, s.Level); r.Code != OK {
 		return r
 	}
 	x := s.steps.find(c.ID)
@@ -124,6 +131,7 @@ func (s *State) hasLeftNothing(x *stepRecord) bool {
 func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
 	x := &stepRecord{id: c.ID, group: c.Group, parts: make([]partFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
+	x.stretch.every = c.StoreEvery
 	if r := firstRefusal(s.claimIDs(c, x), s.spaceForStep(x)); r.Code != OK {
 		return r
 	}
@@ -232,8 +240,12 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
 		return r
 	}
+	if r := storeEveryAllowed(c, x.task, s.Level); r.Code != OK && !isStill { // the loop keeps its options
+		return r
+	}
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
+	x.stretch.setInterval(c.StoreEvery, isStill)
 	x.rounds, x.stopping = c.Rounds, false
 	if isStill {
 		x.refusal, x.refused = "", false

@@ -20,6 +20,7 @@ type StepInfo struct {
 	Failures         uint64 // failed and cancelled tasks
 	Refusal          string // the reason why its next cell cannot be created, or empty
 	Blocked          string // describes a wait in farm.Wait that keeps messages withheld, or is empty
+	StretchInfo
 }
 
 // StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
@@ -50,7 +51,7 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
 		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
-		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x)}
+		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x), StretchInfo: x.describeStretches()}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
@@ -65,6 +66,8 @@ func (s *State) loopState(x *stepRecord) TaskState {
 		return Succeeded
 	case x.isStopped():
 		return Cancelled
+	case x.stretch.phase != closed:
+		return Running
 	case !x.needsRepair() || x.resumeFrom != 0, x.lacksCells() && x.refusal == "":
 		return Running
 	}

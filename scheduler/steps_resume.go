@@ -39,6 +39,8 @@ func (s *State) resumeTasks(x *stepRecord) {
 func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	switch {
 	case t.isCell() && !x.isLoop(): // the client replaces it
+	case s.isSpoilt(t):
+		s.repairSpoilt(t)
 	case t.isCell() && !s.HasCheckpoint(t.ID):
 		cell, r := s.cellOf(x, int(t.link().sender))
 		if r.Code != OK {

@@ -45,8 +45,9 @@ type closedSteps struct {
 type stepStore struct {
 	rec     Records
 	open    map[string]*stepRecord
-	loops   []*stepRecord  // the open loops by their serial
-	cellsIn map[string]int // live cells of plain steps by their namespace
+	loops   []*stepRecord          // the open loops by their serial
+	members map[string]*stepRecord // the loops with an open stretch, by the namespaces of their groups
+	cellsIn map[string]int         // live cells of plain steps by their namespace
 	byWake  heap.Heap[wakingStep]
 	closed  [stepClasses]closedSteps
 	memory  uint64
@@ -96,6 +97,9 @@ func (l *stepStore) add(x *stepRecord) {
 	x.expected = len(x.positionsWith(cellExpected))
 	l.index(x)
 	l.setWake(x, x.wake)
+	if x.stretch.isOpen() {
+		l.addMembers(x)
+	}
 	if x.isLoop() {
 		at, _ := slices.BinarySearchFunc(l.loops, x, compareSerials)
 		l.loops = slices.Insert(l.loops, at, x)
@@ -339,6 +343,9 @@ const (
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
 func (x *stepRecord) appendTagged(b []byte) []byte {
+	if x.stretch.isUsed() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagStretch), x.stretch.append(nil))
+	}
 	return b
 }
 
@@ -346,6 +353,7 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStretch:
+		x.stretch.read(value)
 	default:
 		return wire.ErrCorrupt
 	}

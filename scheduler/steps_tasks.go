@@ -23,6 +23,7 @@ type stepLink struct {
 
 	heldIndex heap.Position
 	dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
+	void      bool // the task has stored a draft, or its stretch was dropped; it ends without a record
 }
 
 // linkPhase is the progress of a live task on its way into a line.
@@ -61,7 +62,7 @@ func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t
 // hasFailedInStep reports whether a finished task leaves its step incomplete.
 func (t *TaskRecord) hasFailedInStep() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
-	return hasFailed && t.link() != nil && !t.tie().replied
+	return hasFailed && t.link() != nil && !t.link().void && !t.tie().replied
 }
 
 // stallsLoop reports whether a loop waits for the repair of a finished task. Such a task stays.
@@ -135,6 +136,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		s.recordSending(t, parent.Namespace, !x.canRestore(parent))
 		if x.isLoop() {
 			x.lendOptions(t)
+			x.followMessage(t)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
 		mayBeCell := parent.Parent == "" && parent.Namespace != ""
@@ -279,8 +281,10 @@ func (s *State) leaveStep(t *TaskRecord) {
 	s.steps.count(t, -1)
 	k.phase = arriving
 	s.stepEvent(t)
+	s.leaveStretch(x, t)
 	position, inGroup := x.positions[t.Namespace]
 	switch {
+	case k.void:
 	case k.dismissed:
 		t.Options.step = nil
 	case t.stallsLoop():
@@ -311,7 +315,9 @@ func (t *TaskRecord) isSpentMessage() bool {
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *TaskRecord) {
-	if t.isSpentMessage() && s.dependencies.count[t.ID] == 0 && t.Options.tie == nil {
+	isVoid := t.link() != nil && t.link().void
+	isSpent := t.isSpentMessage() && s.dependencies.count[t.ID] == 0 && t.Options.tie == nil
+	if isVoid || isSpent {
 		s.blobs.chunks.unpin(t.LargeResult)
 		s.retention.releaseFinished(t, s.moment())
 		return

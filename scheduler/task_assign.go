@@ -74,7 +74,7 @@ func (s *State) assignReady() {
 }
 
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity for
-// the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
+// the rest. It reports whether it has barred a task or lost a stretch, which can leave work that needs no worker.
 func (s *State) assignCandidates() (barred bool) {
 	for s.assignsTasks() {
 		next := s.placement.Next(s.Level >= FairKeys)
@@ -89,6 +89,8 @@ func (s *State) assignCandidates() (barred bool) {
 		case w == nil:
 		case s.mustHold(t):
 			s.skip(t)
+		case s.hasDraft(t):
+			barred = !s.placeOnDraft(n, t) || barred
 		case s.putsOffAvoiding(t):
 			s.skip(t)
 			s.pending.avoids = true
@@ -212,6 +214,9 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 		return true
 	}
 	if t.Source() == source.NamedTimer { // a task before it can still replace it
+		return false
+	}
+	if s.steps.isDropped(t) {
 		return false
 	}
 	if t.placing.Pool() != before.placing.Pool() { // they would share a slot

@@ -49,7 +49,9 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	var rerun bool
 	var rerunBy string
 	if r.Code == OK {
-		rerun, rerunBy, r = s.checkSharing(t, c)
+		if r = s.stretchesAllow(t, c); r.Code == OK {
+			rerun, rerunBy, r = s.checkSharing(t, c)
+		}
 		if r.Code == OK && c.Status == Success && !rerun {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
@@ -62,6 +64,9 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	}
 	if r.Code == Missing {
 		return r // the attempt stays current, and the worker reports it again
+	}
+	if r, isDealtWith := s.applyToStretch(t, c, r); isDealtWith {
+		return r
 	}
 	s.revokeLoser(t, c)
 	s.recordUsage(t, c.Usage)
@@ -91,7 +96,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		s.guardFold(t, c)
 	}
 	if n != nil && c.Status == Success && !rerun {
-		s.change(n, t, &c.Delta)
+		s.keepChanges(n, t, c)
 	}
 	s.emit(s.acceptance(t))
 	switch {

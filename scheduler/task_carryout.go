@@ -63,7 +63,8 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 
 // removeIfUnused removes a namespace that no task has changed and for which none waits.
 func (s *State) removeIfUnused(n *NamespaceRecord) {
-	if len(n.tasks) > 0 || n.delayed > 0 || n.Exists() || n.gone {
+	isInUse := len(n.tasks) > 0 || n.delayed > 0 || n.Exists()
+	if isInUse || n.gone || s.steps.members[n.Name] != nil {
 		return
 	}
 	s.namespaces.remove(n)

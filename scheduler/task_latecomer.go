@@ -162,10 +162,13 @@ func (f *latecomers) leaveRoute(t *TaskRecord) {
 	}
 }
 
-// mustFollow reports whether a task with the given place would pass a message or a latecomer.
+// mustFollow reports whether a task with the given place would pass a message, a latecomer or a store.
 func (s *State) mustFollow(t *TaskRecord, place uint64) bool {
 	f := &s.latecomers
-	if s.Level < orderedMessages || f.isIdle() {
+	switch {
+	case s.stretchBefore(t) != nil:
+		return true
+	case s.Level < orderedMessages, f.isIdle(), s.stretchOf(t) != nil:
 		return false
 	}
 	if f.waitsAside(t) || f.ofSteps.hasEarlier(t) {
@@ -209,6 +212,11 @@ func (s *State) arrive(t *TaskRecord) {
 		s.enqueue(t)
 		return
 	}
+	s.waitAsLatecomer(t, place)
+}
+
+// waitAsLatecomer makes a latecomer of a queued task that waits nowhere else.
+func (s *State) waitAsLatecomer(t *TaskRecord, place uint64) {
 	t.awaiting = true
 	s.countAwaiting(t, 1)
 	s.follow(t, place)
@@ -256,6 +264,9 @@ func (s *State) mayReleaseLatecomer() bool { return s.mayDo(stepping) && !s.paus
 
 // describeLatecomer returns the text of WaitsFor for a latecomer.
 func (s *State) describeLatecomer(t *TaskRecord) string {
+	if x := s.stretchBefore(t); x != nil {
+		return "loop " + x.id + ", which stores its variables after the present round"
+	}
 	f := &s.latecomers
 	for _, l := range []routeList{f.ofSteps, f.ofLoops} {
 		if l.hasEarlier(t) {

@@ -222,6 +222,8 @@ func (s *State) delay(t *TaskRecord) {
 func (s *State) enqueue(t *TaskRecord) {
 	t.ready = s.Clock
 	switch {
+	case t.FoldOf == "" && s.stretchBefore(t) != nil:
+		s.waitAsLatecomer(t, t.Order)
 	case t.IsTransaction():
 		s.takePlaces(t)
 	case t.Namespace == "":

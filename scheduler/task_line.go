@@ -69,6 +69,7 @@ func (s *State) sortRequeued(n *NamespaceRecord) {
 
 // joinLine adds a queued task to a line. A task that it overtakes is no longer a candidate.
 func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
+	s.makeRoomInMember(n, t)
 	if len(n.tasks) > 0 && compareInLine(t, n.tasks[0]) < 0 {
 		s.delayed.remove(n.tasks[0]) // see delayNamespace
 		s.placement.Dequeue(&n.tasks[0].placing)

@@ -73,6 +73,10 @@ func (s *State) retry(c *Retry) Result {
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r
 	}
+	if s.isSpoilt(t) {
+		s.repairSpoilt(t)
+		return Result{Code: OK, Order: t.Order}
+	}
 	s.retention.removeRetained(t)
 	s.revive(t, c.Request)
 	return Result{Code: OK, Order: t.Order}

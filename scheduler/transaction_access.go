@@ -232,7 +232,7 @@ func (s *State) commit(t *TaskRecord) Result {
 	if r := s.accessAllowed(t, a); r.Code != OK {
 		return r
 	}
-	if name := s.namespaces.conflict(t, a); name != "" {
+	if name := s.conflict(t, a); name != "" {
 		return refuse(Conflict, "namespace %s was changed meanwhile", name)
 	}
 	if r := s.namespaces.writesFit(a, s.Level); r.Code != OK {

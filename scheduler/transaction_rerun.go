@@ -41,7 +41,7 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	case c.Status != Success || len(a.Writes)+len(c.Submits) == 0:
 		// An attempt without effects has its place in the serial order where it has read.
 	default:
-		by = s.namespaces.conflict(t, a)
+		by = s.conflict(t, a)
 		if by == "" {
 			return false, "", s.namespaces.writesFit(a, s.Level)
 		}

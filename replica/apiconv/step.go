@@ -62,6 +62,10 @@ func stepChange(reply View, command func(*scheduler.State) (scheduler.Command, e
 
 func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
 	c = &scheduler.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
+	c.StoreEvery = q.GetStoreEvery()
+	if c.StoreEvery != 0 && !feature.Stretches.In(s.Level) { // the command would stop the nodes of earlier releases
+		return nil, feature.Stretches.Refusal()
+	}
 	task := q.GetTask()
 	if task == nil {
 		return c, nil
@@ -103,11 +107,16 @@ func step(x *scheduler.StepInfo) *api.Step {
 	}
 	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
 	v.Stopping = x.Stopping && x.State == scheduler.Running
+	v.StoreEvery, v.StoredAt, v.RunningRound, v.Storing = x.StoreEvery, x.StoredAt, x.RunningRound, x.Storing
+	v.Losses, v.LossesInRow, v.LastLoss = x.Losses, x.LossesInRow, x.LastLoss
+	v.FailedRound, v.StoresBecause = x.FailedRound, x.StoresBecause
 	switch {
 	case x.Undone:
 		v.Problem = "it was undone"
 	case x.Refusal != "":
 		v.Problem = fmt.Sprintf("a cell of round %d cannot be submitted: %s", x.Done+1, x.Refusal)
+	case x.FailedRound != 0:
+		v.Problem = fmt.Sprintf("a task has failed or was cancelled in round %d; the namespaces show round %d", x.FailedRound, x.Done)
 	case x.Failures == 1:
 		v.Problem = fmt.Sprintf("a task of round %d has failed or was cancelled", x.Done+1)
 	case x.Failures > 1:

@@ -406,7 +406,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes,
-		VotesToStop: c.VotesToStop}
+		VotesToStop: c.VotesToStop, Stretch: c.Stretch, Draft: c.Draft}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -550,6 +550,8 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.KnowsSteps = feature.RoundsInCode.In(s.Level)
 	if round, position, group := s.RoundOf(t); round > 0 {
 		a.Step = x.stepPlace(round, position, group)
+		d := s.DraftOf(t)
+		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
 	}
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)

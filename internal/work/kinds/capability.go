@@ -74,7 +74,12 @@ func Hosted(capabilities []string) bool {
 
 // LevelCapability returns the capability of a worker machine that understands the work of a feature level.
 // Work that a machine of an earlier level would misread must need it.
-func LevelCapability(level uint64) string { return "level:" + strconv.FormatUint(level, 10) }
+func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatUint(level, 10) }
+
+const levelPrefix = "level:"
+
+// IsLevel reports whether a capability names a feature level.
+func IsLevel(capability string) bool { return strings.HasPrefix(capability, levelPrefix) }
 
 // folderPrefix begins the need of a task that runs in the folder of its client. No worker announces it: each one
 // counts as having it until it has looked.

@@ -99,8 +99,12 @@ func (w *Worker) keepsFromRequirement(t *Task) bool {
 // CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its requirement,
 // as one of at most ahead tasks for each slot.
 func (w *Worker) CanQueue(t *Task, ahead int) bool {
-	suits := t.group().has(w) && w.serves(t.requirement(), w.in.now)
-	return suits && w.accepts() && w.reserved == nil && w.LoadIn(t.Pool()) < w.SlotsIn(t.Pool())*(1+ahead)
+	return w.Suits(t) && w.reserved == nil && w.LoadIn(t.Pool()) < w.SlotsIn(t.Pool())*(1+ahead)
+}
+
+// Suits is like CanQueue, whatever the load of the worker.
+func (w *Worker) Suits(t *Task) bool {
+	return t.group().has(w) && w.serves(t.requirement(), w.in.now) && w.accepts()
 }
 
 // ---- changes ----

@@ -1,0 +1,243 @@
+package scheduler_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/dev/seeds"
+	. "farm/scheduler"
+)
+
+var stretchSubject = subject{
+	name: "stretches",
+	features: []string{"loop", "run rounds", "stop a loop", "submit", "message", "resumption", "prepared namespaces", "failure",
+		"lost draft", "outdated draft", "lose a worker", "small portions"},
+	frequent: []string{"store now and then", "shared entry"},
+	actions:  []action{{"run rounds", 14, (*history).runRounds}},
+}
+
+const (
+	wrongDraft   faultKind = "a task gets a draft that its worker cannot have"
+	passedDraft  faultKind = "other work uses a namespace that has a draft"
+	partialStore faultKind = "a store commits in some members only, or after its loss"
+	fallingRound faultKind = "the number of stored rounds falls"
+)
+
+// runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
+func (h *history) runRounds() (reported bool) {
+	for i := range 2 + h.roll("reports", 14) {
+		running := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return h.s.DraftOf(t).Cell == nil })
+		if len(running) == 0 {
+			break
+		}
+		h.using(h.nth(i), func() {
+			a := h.newAttempt(h.pickTask(running))
+			a.Duration = second / 1000
+			a.changeNamespaces()
+			if a.maySend() && a.roll("sends", 3) == 0 {
+				a.sendMessage()
+			}
+			reported = a.deliver() || reported
+		})
+	}
+	return reported
+}
+
+func (a *attempt) hasDraft() bool { return a.Stretch != 0 }
+
+// storeMark names the variable that each member sets in the store of a stretch.
+func storeMark(stretch uint64) string { return fmt.Sprint("v/stretch", stretch) }
+
+// keepDraft takes from a report what a worker keeps to itself.
+func (a *attempt) keepDraft() {
+	switch d := a.drafts[attemptOf(a.task)]; {
+	case d.Stores:
+		c := a.Complete
+		*c = Complete{Task: c.Task, Attempt: c.Attempt, Status: c.Status, Worker: c.Worker, Incarnation: c.Incarnation,
+			Epoch: c.Epoch, BaseVersion: c.BaseVersion, Stretch: c.Stretch, Draft: c.Draft, Delta: c.Delta}
+		c.Delta.Put = append(c.Delta.Put, Item{Key: storeMark(d.Stretch), Value: []byte{1}})
+		c.Delta.Sort()
+	case d.Stretch != 0:
+		a.Delta = Delta{}
+	}
+}
+
+// stretchWatch follows each stretch from its first assignment to its store or its loss.
+type stretchWatch struct {
+	open []*watchedStretch
+	done map[string]storedRounds // by loop
+
+	stored, lost int // ended stretches
+}
+
+type storedRounds struct {
+	began int64 // tells loops with the same ID apart
+	count uint64
+}
+
+type watchedStretch struct {
+	number  uint64
+	loop    string
+	group   []string
+	members map[string]*memberDraft
+	isLost  bool
+}
+
+// memberDraft is what the worker of a member has.
+type memberDraft struct {
+	epoch, count uint64
+	version      uint64 // from which it has begun
+	isReported   bool
+}
+
+func newStretchWatch() *stretchWatch { return &stretchWatch{done: map[string]storedRounds{}} }
+
+func (w *stretchWatch) follow(h *history, e *event) {
+	for _, x := range e.effects {
+		switch x.Kind {
+		case TaskEnded:
+			w.followEnd(h, x.Task, e.command)
+		case NamespaceRemoved:
+			for _, k := range w.open {
+				k.isLost = k.isLost || (slices.Contains(k.group, x.Namespace) && !k.isDecided())
+			}
+		}
+	}
+	w.open = slices.DeleteFunc(w.open, func(k *watchedStretch) bool {
+		switch {
+		case !k.hasEnded(h):
+			return false
+		case k.isLost:
+			w.lost++
+		default:
+			w.stored++
+		}
+		return true
+	})
+	for _, x := range e.effects {
+		if x.Kind == Assigned && x.Task.State == Running && x.Task.Attempt == x.Attempt {
+			w.followAssignment(h, x.Task)
+		}
+	}
+	for _, x := range h.s.Loops(nil) {
+		if was := w.done[x.ID]; was.began == x.Began && x.Done < was.count {
+			h.fail(fallingRound, "loop %s goes from %d to %d", x.ID, was.count, x.Done)
+		}
+		w.done[x.ID] = storedRounds{x.Began, x.Done}
+	}
+}
+
+func (w *stretchWatch) find(number uint64) *watchedStretch {
+	for _, k := range w.open {
+		if k.number == number {
+			return k
+		}
+	}
+	return nil
+}
+
+func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
+	d := h.drafts[attemptOf(t)]
+	for _, k := range w.open {
+		isOwn := strings.HasPrefix(t.ID, k.loop+"/")
+		if k.number != d.Stretch && !k.isDecided() && (isOwn || slices.Contains(k.group, t.Namespace)) {
+			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
+		}
+	}
+	if d.Stretch == 0 {
+		return
+	}
+	k := w.find(d.Stretch)
+	if k == nil {
+		_, _, group := h.s.RoundOf(t)
+		loop, _, _ := strings.Cut(t.ID, "/")
+		k = &watchedStretch{number: d.Stretch, loop: loop, group: group, members: map[string]*memberDraft{}}
+		for _, name := range group {
+			k.members[name] = &memberDraft{version: versionOf(h, name)}
+		}
+		w.open = append(w.open, k)
+	}
+	if m := k.members[t.Namespace]; m == nil || (m.count > 0 && m.epoch != t.Epoch) {
+		h.fail(wrongDraft, "%s starts in epoch %d, but its namespace has %+v", t.ID, t.Epoch, m)
+	}
+}
+
+func versionOf(h *history, name string) uint64 {
+	if n := h.s.Namespace(name); n != nil {
+		return n.Version
+	}
+	return 0
+}
+
+func (w *stretchWatch) followEnd(h *history, t *TaskRecord, c Command) {
+	d := h.drafts[attemptOf(t)]
+	report, isReport := c.(*Complete)
+	if t.State != Succeeded || d.Stretch == 0 || !isReport || report.Task != t.ID {
+		return
+	}
+	k := w.find(d.Stretch)
+	if k == nil {
+		h.fail(wrongDraft, "%s succeeds after the end of its stretch", t.ID)
+		return
+	}
+	m := k.members[t.Namespace]
+	if m.count != d.Count || report.Draft != d.Count {
+		h.fail(wrongDraft, "%s was assigned as task %d, and succeeds as task %d after %d others", t.ID, d.Count, report.Draft, m.count)
+	}
+	m.count++
+	m.epoch, m.isReported = t.Epoch, d.Stores
+}
+
+func (k *watchedStretch) isDecided() bool {
+	return !slices.ContainsFunc(k.group, func(name string) bool { return !k.members[name].isReported })
+}
+
+// hasEnded checks the members of a stretch, and reports whether the stretch is stored or lost.
+func (k *watchedStretch) hasEnded(h *history) bool {
+	for _, name := range k.group {
+		mark, _ := h.s.Item(name, storeMark(k.number))
+		if mark != nil && !k.isDecided() {
+			h.fail(partialStore, "%s has the store of stretch %d, which is not decided", name, k.number)
+		}
+		if !k.isLost && !k.isDecided() && versionOf(h, name) != k.members[name].version {
+			h.fail(passedDraft, "%s has changed during stretch %d", name, k.number)
+		}
+	}
+	if !k.isDecided() {
+		return k.isLost
+	}
+	if x := h.s.StepInfo(k.loop, nil); x.Storing && x.Cells == 0 {
+		return false
+	}
+	// Other work can follow in the same command, but it neither sets the mark nor lowers the version.
+	stored := 0
+	for _, name := range k.group {
+		if versionOf(h, name) != k.members[name].version || h.s.Namespace(name) == nil {
+			stored++
+		}
+	}
+	if stored != len(k.group) {
+		h.fail(partialStore, "stretch %d has changed %d of %q", k.number, stored, k.group)
+	}
+	return true
+}
+
+// A stretch needs a loop that has survived a round, so few of the other histories have one.
+func TestGeneratedStretches(t *testing.T) {
+	var stored, lost int
+	for seed := range seeds.Range(40, 300) {
+		p := newPlanAbout(&stretchSubject, seed)
+		h := p.play(NewestLevel)
+		if len(h.faults) > 0 {
+			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
+		}
+		w := h.promises[len(h.promises)-1].(*stretchWatch)
+		stored, lost = stored+w.stored, lost+w.lost
+	}
+	t.Logf("%d stretches were stored, and %d lost", stored, lost)
+	if stored == 0 || lost == 0 {
+		t.Error("the histories lack stores or losses")
+	}
+}

@@ -1,0 +1,260 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/work/kinds"
+)
+
+// A simulation rewrites all its state in each round, and nobody waits for the middle rounds. So a loop
+// with OpenStep.StoreEvery runs many rounds as a stretch, which is one transaction of its group. The
+// reports of a stretch carry messages and votes, but no items. The changes of each member stay on its
+// holder, as a draft, until a store commits all drafts together. No namespace ever rolls back.
+//
+//	         beginStretch             beginStore            the last report          the last delta
+//	closed ───────────────▶ drafting ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
+//	                           │                      │
+//	                           └──────▶ lost ◀────────┘  loseStretch
+//	                                     └──▶ discarding ──▶ closed, and the loop is back at its stored round
+//
+// Many events can end a worker's process, and no rule depends on noticing them. Instead, the state counts
+// the accepted tasks of each member. An assignment names the stretch and that count, the worker compares
+// them with its process before any code runs, and the report names them again.
+//
+// stepProgress.done counts only stored rounds. So an open stretch looks like one long round to the other
+// rules: its loop has neither succeeded nor stopped.
+//
+//	steps_stretch_store.go   the store
+//	steps_stretch_loss.go    losses and failures
+//	steps_stretch_gate.go    other work in a member
+//	steps_stretch_check.go   what a loop with stretches cannot do
+//	steps_stretch_record.go  the record, and the queries
+
+// stretchPhase is a state in the figure above.
+type stretchPhase uint64
+
+const (
+	closed     stretchPhase = iota
+	drafting                // rounds run
+	storing                 // one task in each member reports its draft
+	committing              // the store is decided, and its deltas are being applied
+	lost                    // only within a command: the running tasks are yet to be revoked
+	discarding              // the tasks and deltas of a lost stretch are being removed
+)
+
+// storeCause is a reason to store before the interval is over.
+type storeCause uint64
+
+const (
+	noCause storeCause = iota
+	byOtherWork
+	byMessage
+	byFiles
+	byDeployment
+	byEndingWorker
+	byFullMemory
+)
+
+// Limits of stretches.
+const (
+	maxStoreEvery = 24 * 3600 * second
+	maxHalvings   = 30
+	// storeMargin is the time before the known end of a worker from which it gets no draft.
+	storeMargin = 30 * second
+)
+
+// stretches has the stored facts about the stretches of one loop. It is zero for a loop that never had any.
+type stretches struct {
+	every    int64 // see OpenStep.StoreEvery
+	storedAt int64 // log time at which done has last grown
+	proven   bool  // a round has succeeded since the start, the last loss and the last resumption
+
+	// These fields describe the open stretch.
+	phase  stretchPhase
+	number uint64     // no other stretch of the farm has it
+	began  int64      // log time
+	drafts []uint64   // accepted tasks, by position
+	cursor uint64     // members that the phase has dealt with
+	wanted storeCause // a reason that a task has given
+
+	// These fields explain a slow loop to its user.
+	cause  storeCause // of the last early store or ordinary round
+	streak uint64     // successive rounds that were stored for some cause
+
+	losses
+}
+
+// isOpen reports whether the members may have drafts.
+func (h *stretches) isOpen() bool { return h.phase != closed && h.phase != discarding }
+
+// canBeLost reports whether a stretch is open, and its store is not decided.
+func (h *stretches) canBeLost() bool { return h.phase == drafting || h.phase == storing }
+
+func (h *stretches) enter(phase stretchPhase) { h.phase, h.cursor = phase, 0 }
+
+// setInterval follows a repeated command of the loop. With hasNewTask, the code may have changed.
+func (h *stretches) setInterval(every int64, hasNewTask bool) {
+	h.every = every
+	h.proven = h.proven && !hasNewTask
+	if !h.isUsed() {
+		*h = stretches{} // as after decoding
+	}
+}
+
+// explain records the cause for which a round was stored, or that it had none.
+func (h *stretches) explain(cause storeCause) {
+	h.cause = cause
+	h.streak++
+	if cause == noCause {
+		h.streak = 0
+	}
+}
+
+// stretchOf returns the loop of a live task if that task runs on a draft. Only members run tasks
+// in a stretch, because the loop stores before any other message enters a line.
+func (s *State) stretchOf(t *TaskRecord) *stepRecord {
+	if x := s.steps.of(t); x != nil && x.stretch.isOpen() {
+		return x
+	}
+	return nil
+}
+
+// beginStretch lets the next round of a loop begin a stretch, if it can.
+//
+// The first round is an ordinary one, and so is the first after a loss. So a loop gains a round between
+// any two losses, and the ordinary rules find a task that kills its worker, or a value that cannot be stored.
+func (s *State) beginStretch(x *stepRecord) {
+	h := &x.stretch
+	if h.every == 0 || !h.proven {
+		return
+	}
+	if cause := s.obstacleToStretch(x); cause != noCause {
+		h.explain(cause)
+		return
+	}
+	s.Order++
+	h.number, h.began, h.wanted = s.Order, s.Clock, noCause
+	h.drafts = make([]uint64, len(x.group))
+	h.enter(drafting)
+	s.steps.addMembers(x)
+}
+
+// obstacleToStretch returns the reason why the next round of a loop must not run on drafts.
+func (s *State) obstacleToStretch(x *stepRecord) storeCause {
+	if s.memoryIsFull() {
+		return byFullMemory
+	}
+	for _, name := range x.group {
+		holder := s.workers.holder(s.namespaces.get(name))
+		switch {
+		case s.hasOtherWork(x, name):
+			return byOtherWork
+		case s.DeploymentOf(name) != nil:
+			return byDeployment
+		case holder != nil && holder.Owner.(*Worker).endsBefore(s.Clock+storeMargin):
+			return byEndingWorker
+		}
+	}
+	return noCause
+}
+
+func (w *Worker) endsBefore(at int64) bool { return w.Offer.Ends != 0 && w.Offer.Ends < at }
+
+// endDraftedRound follows a complete round of a stretch with the next one, or with the store.
+func (s *State) endDraftedRound(x *stepRecord) {
+	h := &x.stretch
+	cause := h.wanted
+	if cause == noCause {
+		cause = s.obstacleToStretch(x)
+	}
+	h.explain(cause)
+	isLast := x.stopping || x.round == x.rounds || x.allHaveVoted()
+	isDue := s.Clock >= h.began+h.every>>h.halvings
+	if isLast || isDue || cause != noCause {
+		s.beginStore(x)
+		return
+	}
+	x.beginRound()
+}
+
+// advanceStretch continues a store. It reports whether the rounds of the loop can go on.
+func (s *State) advanceStretch(x *stepRecord) bool {
+	if x.stretch.phase == storing {
+		s.advanceStore(x)
+	}
+	if x.stretch.phase == committing {
+		s.advanceCommit(x)
+	}
+	return x.stretch.phase == closed || x.stretch.phase == drafting
+}
+
+// applyToStretch deals with a report that is a loss, or a part of a store. checked is the result of its checks.
+func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Result, isDealtWith bool) {
+	x := s.stretchOf(t)
+	if x == nil {
+		return r, false
+	}
+	if cause := x.lossInReport(t, c, checked); cause != "" {
+		s.loseStretch(x, cause)
+		return refuse(Stale, "the stretch of task %s is lost", t.ID), true
+	}
+	if !x.isStoreTask(t) {
+		return r, false
+	}
+	s.acceptStore(x, t, c)
+	return Result{Code: OK, Order: t.Order}, true
+}
+
+// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
+func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
+	x := s.stretchOf(t)
+	if x == nil {
+		s.change(n, t, &c.Delta)
+		return
+	}
+	h := &x.stretch
+	h.drafts[x.positions[t.Namespace]]++
+	if c.Files != nil && h.wanted == noCause { // frames and models should not wait for the interval
+		h.wanted = byFiles
+	}
+}
+
+// followMessage asks for a store before the wave of a new message, unless that can run on a draft.
+func (x *stepRecord) followMessage(t *TaskRecord) {
+	if x.stretch.phase == drafting && !x.suitsDraft(t) {
+		x.stretch.wanted = byMessage
+	}
+}
+
+// suitsDraft reports whether a message stays in the group, and can run wherever the cells can.
+func (x *stepRecord) suitsDraft(t *TaskRecord) bool {
+	own, cell := t.Options, x.task.Options
+	if !x.has(t.Namespace) || t.IsTransaction() || own.Work != cell.Work {
+		return false
+	}
+	isFurtherNeed := func(need string) bool {
+		_, isArch := kinds.ArchOf(need) // it comes with the program of the cells
+		return !isArch && !kinds.IsLevel(need) && !slices.Contains(cell.Needs, need)
+	}
+	asksForMore := t.sending().requires != nil || slices.ContainsFunc(own.Needs, isFurtherNeed)
+	return !asksForMore && len(own.After) == 0
+}
+
+// placeOnDraft assigns the first task of a namespace with a draft to the holder. If that worker cannot
+// take it, the stretch is lost, and the result is false.
+func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
+	holder := s.workers.holder(n)
+	if holder != nil && holder.Suits(&t.placing) && s.mayReceiveInputs(holder.Owner.(*Worker), t) {
+		s.assignMore(n)
+		return true
+	}
+	s.loseStretch(s.stretchOf(t), "the worker that had namespace "+n.Name+" was lost or takes no more tasks")
+	s.skip(t)
+	return false
+}
+
+// hasDraft reports whether a task must continue a draft. The first task of a stretch can run anywhere.
+func (s *State) hasDraft(t *TaskRecord) bool {
+	x := s.stretchOf(t)
+	return x != nil && x.stretch.drafts[x.positions[t.Namespace]] > 0
+}

@@ -1,0 +1,97 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+)
+
+// The committed items of a member are outdated while it has a draft. So any other task for that member,
+// such as a cell, a set or a timer, waits outside the line as a latecomer, and the loop's tasks pass it.
+// The stretch then ends with its round, and the rounds are ordinary while a member has such a task.
+//
+// A few tasks enter a line in other ways, for example folds. joinLine then gives up the stretch, so a
+// forgotten way costs time but changes no result.
+
+// addMembers lists the group of a loop whose stretch is open.
+func (l *stepStore) addMembers(x *stepRecord) {
+	for _, name := range x.group {
+		l.members[name] = x
+	}
+}
+
+// releaseMembers lets other tasks into the group of a stretch that ends.
+func (s *State) releaseMembers(x *stepRecord) {
+	x.stretch.drafts = nil
+	for _, name := range x.group {
+		delete(s.steps.members, name)
+		s.latecomers.markChanged(name)
+		if n := s.namespaces.get(name); n != nil {
+			s.removeIfUnused(n)
+		}
+	}
+}
+
+// hasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
+func (s *State) hasOtherWork(x *stepRecord, name string) bool {
+	if other := s.steps.members[name]; other != nil && other != x {
+		return true
+	}
+	f := &s.latecomers
+	return s.namespaces.head(name) != nil || len(f.byLine[name])+len(f.gates[name]) > 0
+}
+
+// stretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.
+func (s *State) stretchBefore(t *TaskRecord) *stepRecord {
+	if len(s.steps.members) == 0 {
+		return nil
+	}
+	for _, name := range t.orderedLines() {
+		if x := s.steps.members[name]; x != nil && x != s.steps.of(t) {
+			return x
+		}
+	}
+	return nil
+}
+
+// makeRoomInMember ends the stretch of a namespace before another task than the loop's joins its line.
+func (s *State) makeRoomInMember(n *NamespaceRecord, t *TaskRecord) {
+	x := s.steps.members[n.Name]
+	switch {
+	case x == nil || x == s.steps.of(t):
+	case x.stretch.phase == committing:
+		s.applyStaged(x, math.MaxUint64)
+		s.steps.changed(x, s.Clock)
+	default:
+		s.loseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once")
+	}
+}
+
+// readsCommitting reports whether a transaction could see a store that is applied only in part.
+func (s *State) readsCommitting(t *TaskRecord) bool {
+	isCommitting := func(name string) bool {
+		x := s.steps.members[name]
+		return x != nil && x.stretch.phase == committing
+	}
+	return len(s.steps.members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
+}
+
+// conflict is namespaceStore.conflict, but also returns a written namespace that has a draft.
+func (s *State) conflict(t *TaskRecord, a *Access) string {
+	for i := range a.Writes {
+		name := a.Writes[i].Namespace
+		if s.steps.members[name] != nil && s.namespaces.head(name) != t {
+			return name
+		}
+	}
+	return s.namespaces.conflict(t, a)
+}
+
+// loseDeployedStretches gives up the stretches with a member that has just got a deployment.
+func (s *State) loseDeployedStretches() {
+	isDeployed := func(name string) bool { return s.DeploymentOf(name) != nil }
+	for _, x := range s.steps.loops {
+		if x.stretch.canBeLost() && slices.ContainsFunc(x.group, isDeployed) {
+			s.loseStretch(x, "a deployment has taken over one of its namespaces")
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A stretch that lacks one draft is worthless, because the other members have sent to it and received from
+// it. So a loss drops all tasks, votes and deltas of the stretch, and the loop continues after its stored
+// round. Each loss halves the interval, and each store doubles it again.
+//
+// A task that fails has spoilt its draft, so it drops the stretch too. Repeating the rounds in silence would
+// hide a random failure. So the task stays as a failure of the loop, unless it has retries left. Its repair
+// only removes it: the rounds that had led to it are gone, and will create it again.
+
+// maxLossCause is the greatest length of losses.lastLoss in characters.
+const maxLossCause = 300
+
+// losses has the facts about a loop's dropped stretches.
+type losses struct {
+	count    uint64
+	inRow    uint64 // since the last store
+	halvings uint64 // of the interval
+	lastLoss string
+
+	failedRound  uint64 // the failed tasks of the loop belong to this dropped round; otherwise 0
+	retriedRound uint64 // the round of the last failure that has used a retry
+	retries      uint64 // used in that round
+
+	// A repeated round has new task IDs. The cells after renamedAfter have suffix in place of the
+	// step's serial, and the cells of that round have keptSuffix. Both are 0 before the first loss.
+	renamedAfter, suffix, keptSuffix uint64
+}
+
+// suffixOf returns the number at the end of the IDs of a round's cells.
+func (x *stepRecord) suffixOf(round uint64) uint64 {
+	switch h := &x.stretch; {
+	case h.suffix == 0:
+		return x.serial
+	case round <= h.renamedAfter:
+		return h.keptSuffix
+	default:
+		return h.suffix
+	}
+}
+
+// loseStretch lets a loop repeat the rounds of its stretch.
+func (s *State) loseStretch(x *stepRecord, cause string) {
+	h := &x.stretch
+	if !h.canBeLost() {
+		return
+	}
+	h.count++
+	h.inRow++
+	h.halvings = min(h.halvings+1, maxHalvings)
+	h.lastLoss = fmt.Sprintf("%.*s", maxLossCause, cause)
+	s.abandonStretch(x)
+}
+
+// abandonStretch lets advanceStep drop the stretch of a loop, unless there is none or its store is decided.
+func (s *State) abandonStretch(x *stepRecord) {
+	if x.stretch.canBeLost() {
+		x.stretch.enter(lost)
+		s.steps.changed(x, s.Clock)
+	}
+}
+
+// isDropped reports whether a live task belongs to a lost stretch. It must not run on the committed items.
+func (l *stepStore) isDropped(t *TaskRecord) bool {
+	x := l.of(t)
+	return x != nil && (x.stretch.phase == lost || x.stretch.phase == discarding)
+}
+
+// lossInReport returns the cause for which the report of a task in a stretch is a loss, or "".
+// checked is the result of the report's checks.
+func (x *stepRecord) lossInReport(t *TaskRecord, c *Complete, checked Result) string {
+	h := &x.stretch
+	continuesDraft := c.Stretch == h.number && c.Draft == h.drafts[x.positions[t.Namespace]]
+	switch {
+	case c.Status == DraftLost, c.Status.faulted(), c.Status == Elsewhere:
+		return fmt.Sprintf("worker %s has lost the variables of namespace %s: %s", t.Worker, t.Namespace, c.Cause)
+	case c.Status == Success && !continuesDraft:
+		return fmt.Sprintf("worker %s had outdated variables of namespace %s", t.Worker, t.Namespace)
+	case x.isStoreTask(t) && (checked.Code != OK || c.Status != Success):
+		return fmt.Sprintf("namespace %s could not be stored: %s%s", t.Namespace, checked.Detail, c.Cause)
+	case c.Status == Failure && checked.Code == OK && x.usesRetry(t):
+		return fmt.Sprintf("a task in namespace %s has failed in round %d, and had a retry left: %s", t.Namespace, x.round, c.Cause)
+	}
+	return ""
+}
+
+// usesRetry reports whether a task that fails has a retry left, and counts it. The task does not outlive
+// its stretch, so all failures of one round share the count.
+func (x *stepRecord) usesRetry(t *TaskRecord) bool {
+	h := &x.stretch
+	if h.retriedRound != x.round {
+		h.retriedRound, h.retries = x.round, 0
+	}
+	if t.Cancelling || h.retries >= uint64(t.Retries) {
+		return false
+	}
+	h.retries++
+	return true
+}
+
+// leaveStretch follows the end of a task in a loop, before leaveStep counts it.
+func (s *State) leaveStretch(x *stepRecord, t *TaskRecord) {
+	h := &x.stretch
+	switch {
+	case x.isStoreTask(t) && t.State == Succeeded:
+		t.link().void = true
+	case x.isStoreTask(t):
+		t.link().void = true
+		s.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled")
+	case s.steps.isDropped(t):
+		t.link().void = true
+	case t.State != Succeeded && h.canBeLost():
+		h.failedRound = x.round
+		s.abandonStretch(x)
+	}
+}
+
+// isSpoilt reports whether a finished task has failed in a stretch that was dropped.
+func (s *State) isSpoilt(t *TaskRecord) bool {
+	return t.stallsLoop() && s.steps.of(t).stretch.failedRound != 0
+}
+
+// repairSpoilt lets the loop of such a task repeat its rounds.
+func (s *State) repairSpoilt(t *TaskRecord) {
+	s.uncountFailure(t)
+	s.forgetFinished(t)
+}
+
+// revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
+// with its next task. A holder that has reported its draft has a version that will get other content.
+func (s *State) revokeStretch(x *stepRecord) {
+	x.stretch.enter(discarding)
+	for _, name := range x.group {
+		n := s.namespaces.get(name)
+		if n == nil {
+			continue
+		}
+		forget := Effect{Kind: NamespaceRemoved, Namespace: name, Worker: n.Worker, Incarnation: n.Incarnation}
+		s.revokeNamespace(n)
+		s.emit(forget)
+	}
+	s.releaseMembers(x)
+}
+
+// dropStretch removes a portion of the tasks and deltas of a lost stretch. After the last portion,
+// the loop is at the end of its stored round.
+func (s *State) dropStretch(x *stepRecord) {
+	h := &x.stretch
+	for _, t := range slices.Backward(s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })) {
+		if !s.mayDo(stepping) {
+			return
+		}
+		s.spend(stepping, t)
+		s.cancelTask(t)
+	}
+	for ; h.cursor < uint64(len(x.group)); h.cursor++ {
+		if !s.mayDo(stepping) {
+			return
+		}
+		s.takeStaged(x, int(h.cursor), func(c *Delta) { s.entry.spent[stepping] += uint64(c.Size()) })
+		s.entry.spent[stepping] += recordBytes
+		for round := max(x.round-1, x.done+1); round <= x.round; round++ {
+			s.forgetCell(x, round, int(h.cursor))
+		}
+	}
+	s.Order++
+	h.renamedAfter, h.keptSuffix, h.suffix = x.done, x.suffixOf(x.done), s.Order
+	h.proven = false
+	h.enter(closed)
+	x.round, x.created = x.done, uint64(len(x.group))
+	x.refusal, x.refused, x.stalled = "", false, nil
+}

@@ -1,0 +1,106 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// numbers returns fields in the order of the record.
+func (h *stretches) numbers() []*uint64 {
+	return []*uint64{
+		(*uint64)(&h.phase), &h.number, &h.cursor, (*uint64)(&h.wanted), (*uint64)(&h.cause), &h.streak,
+		&h.count, &h.inRow, &h.halvings, &h.failedRound, &h.retriedRound, &h.retries, &h.renamedAfter, &h.suffix, &h.keptSuffix,
+	}
+}
+
+// isUsed reports whether a loop has or has had stretches. Otherwise it stores nothing about them.
+func (h *stretches) isUsed() bool { return h.every != 0 || h.number != 0 }
+
+func (h *stretches) append(b []byte) []byte {
+	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.every), h.storedAt), h.began)
+	b = wire.AppendString(wire.AppendBool(b, h.proven), h.lastLoss)
+	for _, n := range h.numbers() {
+		b = wire.AppendUint(b, *n)
+	}
+	b = wire.AppendUint(b, uint64(len(h.drafts)))
+	for _, count := range h.drafts {
+		b = wire.AppendUint(b, count)
+	}
+	return b
+}
+
+func (h *stretches) read(r *wire.Reader) {
+	h.every, h.storedAt, h.began = r.Int(), r.Int(), r.Int()
+	h.proven, h.lastLoss = r.Bool(), r.String()
+	for _, n := range h.numbers() {
+		*n = r.Uint()
+	}
+	for range r.Count() {
+		h.drafts = append(h.drafts, r.Uint())
+	}
+}
+
+// Draft tells a worker on which variables a task of a loop runs.
+type Draft struct {
+	Stretch uint64  // 0 if the task starts from the committed items, and reports its changes
+	Count   uint64  // tasks of the stretch that run in the namespace before this one
+	Stores  bool    // the task runs no code, and reports the changes of the whole stretch
+	Cell    *Submit // of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
+}
+
+// DraftOf returns the draft of a running task. It is zero for most tasks.
+func (s *State) DraftOf(t *TaskRecord) (d Draft) {
+	x := s.steps.of(t)
+	if x == nil || !x.stretch.isUsed() || !x.has(t.Namespace) {
+		return d
+	}
+	h := &x.stretch
+	if h.every != 0 || h.isOpen() {
+		d.Cell = x.task
+	}
+	if h.isOpen() {
+		ahead := slices.Index(s.namespaces.getOrEmpty(t.Namespace).tasks, t) // these were assigned before it
+		d.Stretch, d.Stores = h.number, x.isStoreTask(t)
+		d.Count = h.drafts[x.positions[t.Namespace]] + uint64(max(ahead, 0))
+	}
+	return d
+}
+
+// StretchInfo describes the stores of a loop.
+type StretchInfo struct {
+	StoreEvery   int64  // as in OpenStep
+	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
+	RunningRound uint64 // the newest that has begun; it falls after a loss
+	Storing      bool
+
+	Losses, LossesInRow uint64 // the second counts from the last store
+	LastLoss            string
+	FailedRound         uint64 // a task has failed in this round, and the rounds after Done were dropped; or 0
+	StoresBecause       string // the reason why the last rounds were all stored, or empty
+}
+
+// explainedStreak is the number of successive stored rounds from which the user learns their cause.
+const explainedStreak = 3
+
+var storeCauses = map[storeCause]string{
+	byOtherWork:    "other tasks use its namespaces",
+	byMessage:      "its messages leave the group, or need other code or resources than its cells",
+	byFiles:        "its rounds create files",
+	byDeployment:   "one of its namespaces has a deployment",
+	byEndingWorker: "a worker is near the end of its lifetime",
+	byFullMemory:   "the memory of a node is full",
+}
+
+func (x *stepRecord) describeStretches() StretchInfo {
+	h := &x.stretch
+	v := StretchInfo{StoreEvery: h.every, StoredAt: h.storedAt, RunningRound: x.round, Storing: h.phase == storing || h.phase == committing,
+		Losses: h.count, LossesInRow: h.inRow, LastLoss: h.lastLoss}
+	if x.failed > 0 {
+		v.FailedRound = h.failedRound
+	}
+	if h.every != 0 && h.streak >= explainedStreak {
+		v.StoresBecause = storeCauses[h.cause]
+	}
+	return v
+}
