@@ -31,6 +31,10 @@ var needed = map[string][]string{
 	"an undo reports the messages that it has removed and kept": {
 		"scheduler.StepInfo.Kept", "scheduler.StepInfo.Removed", "scheduler.StepDetails.Kept", "scheduler.StepDetails.Removed",
 	},
+	"a loop can store its variables only now and then": {
+		"scheduler.OpenStep.StoreEvery", "scheduler.Complete.Stretch", "scheduler.Complete.Draft", "scheduler.DraftLost",
+		"scheduler.Draft", "scheduler.State.DraftOf", "scheduler.StretchInfo", "scheduler.StepInfo.StretchInfo", "scheduler.StepDetails.StretchInfo",
+	},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

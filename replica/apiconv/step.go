@@ -63,8 +63,8 @@ func stepChange(reply View, command func(*scheduler.State) (scheduler.Command, e
 func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.OpenStep, err error) {
 	c = &scheduler.OpenStep{ID: q.GetId(), Group: q.GetNamespaces(), Watched: q.GetMessages(), Resume: q.GetResume(), Rounds: q.GetRounds()}
 	c.StoreEvery = q.GetStoreEvery()
-	if c.StoreEvery != 0 && !feature.Stretches.In(s.Level) { // the command would stop the nodes of earlier releases
-		return nil, feature.Stretches.Refusal()
+	if c.StoreEvery != 0 && !feature.StoreEvery.In(s.Level) { // the command would stop the nodes of earlier releases
+		return nil, feature.StoreEvery.Refusal()
 	}
 	task := q.GetTask()
 	if task == nil {
