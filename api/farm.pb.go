@@ -294,20 +294,22 @@ type ChangeStep_Change int32
 
 const (
 	ChangeStep_UNSPECIFIED ChangeStep_Change = 0
-	ChangeStep_SEAL        ChangeStep_Change = 1 // the client submits no further cell
-	ChangeStep_STOP        ChangeStep_Change = 2 // the loop begins no further round
-	ChangeStep_UNDO        ChangeStep_Change = 3 // ends its tasks; the client then restores Step.changed
-	ChangeStep_REMOVE      ChangeStep_Change = 4 // forgets a loop
+	ChangeStep_SEAL        ChangeStep_Change = 1  // the client submits no further cell
+	ChangeStep_STOP        ChangeStep_Change = 2  // the loop begins no further round
+	ChangeStep_UNDO        ChangeStep_Change = 3  // ends its tasks; the client then restores Step.changed
+	ChangeStep_REMOVE      ChangeStep_Change = 4  // forgets a loop
+	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and token; from feature level 10
 )
 
 // Enum value maps for ChangeStep_Change.
 var (
 	ChangeStep_Change_name = map[int32]string{
-		0: "UNSPECIFIED",
-		1: "SEAL",
-		2: "STOP",
-		3: "UNDO",
-		4: "REMOVE",
+		0:  "UNSPECIFIED",
+		1:  "SEAL",
+		2:  "STOP",
+		3:  "UNDO",
+		4:  "REMOVE",
+		50: "RESUME",
 	}
 	ChangeStep_Change_value = map[string]int32{
 		"UNSPECIFIED": 0,
@@ -315,6 +317,7 @@ var (
 		"STOP":        2,
 		"UNDO":        3,
 		"REMOVE":      4,
+		"RESUME":      50,
 	}
 )
 
@@ -8217,6 +8220,7 @@ type Outcome struct {
 	Error     *TaskError             `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`     // error of the task, or of the first failed input
 	Results   [][]byte               `protobuf:"bytes,8,rep,name=results,proto3" json:"results,omitempty"` // empty for failed inputs
 	Failed    []*InputError          `protobuf:"bytes,50,rep,name=failed,proto3" json:"failed,omitempty"`
+	FileNames []byte                 `protobuf:"bytes,51,opt,name=file_names,json=fileNames,proto3" json:"file_names,omitempty"` // for a cell of a loop with Complete.files: a hash of the names and kinds in that bundle
 	// For a fold: the results as units of one variable each (docs/develop/format.md). An element is
 	// empty if the JSON contains the complete value. result_type is the Go type of all results if it
 	// is a simple type.
@@ -8329,6 +8333,13 @@ func (x *Outcome) GetResults() [][]byte {
 func (x *Outcome) GetFailed() []*InputError {
 	if x != nil {
 		return x.Failed
+	}
+	return nil
+}
+
+func (x *Outcome) GetFileNames() []byte {
+	if x != nil {
+		return x.FileNames
 	}
 	return nil
 }
@@ -19326,6 +19337,7 @@ type GetStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Details       bool                   `protobuf:"varint,2,opt,name=details,proto3" json:"details,omitempty"` // the answer has the lists
+	Journal       *JournalQuery          `protobuf:"bytes,50,opt,name=journal,proto3" json:"journal,omitempty"` // the answer has Step.journal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19374,6 +19386,350 @@ func (x *GetStep) GetDetails() bool {
 	return false
 }
 
+func (x *GetStep) GetJournal() *JournalQuery {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
+// JournalQuery chooses the lists of a LoopJournal.
+type JournalQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Output        bool                   `protobuf:"varint,1,opt,name=output,proto3" json:"output,omitempty"`
+	FromEntry     uint64                 `protobuf:"varint,2,opt,name=from_entry,json=fromEntry,proto3" json:"from_entry,omitempty"`       // LoopJournal.next_entry of an earlier answer
+	LastEntries   uint64                 `protobuf:"varint,3,opt,name=last_entries,json=lastEntries,proto3" json:"last_entries,omitempty"` // unless it is 0, the output begins with at most so many entries
+	Series        bool                   `protobuf:"varint,4,opt,name=series,proto3" json:"series,omitempty"`
+	Files         bool                   `protobuf:"varint,5,opt,name=files,proto3" json:"files,omitempty"`
+	FromBundle    uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"` // LoopJournal.next_bundle of an earlier answer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalQuery) Reset() {
+	*x = JournalQuery{}
+	mi := &file_farm_proto_msgTypes[211]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalQuery) ProtoMessage() {}
+
+func (x *JournalQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[211]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
+func (*JournalQuery) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{211}
+}
+
+func (x *JournalQuery) GetOutput() bool {
+	if x != nil {
+		return x.Output
+	}
+	return false
+}
+
+func (x *JournalQuery) GetFromEntry() uint64 {
+	if x != nil {
+		return x.FromEntry
+	}
+	return 0
+}
+
+func (x *JournalQuery) GetLastEntries() uint64 {
+	if x != nil {
+		return x.LastEntries
+	}
+	return 0
+}
+
+func (x *JournalQuery) GetSeries() bool {
+	if x != nil {
+		return x.Series
+	}
+	return false
+}
+
+func (x *JournalQuery) GetFiles() bool {
+	if x != nil {
+		return x.Files
+	}
+	return false
+}
+
+func (x *JournalQuery) GetFromBundle() uint64 {
+	if x != nil {
+		return x.FromBundle
+	}
+	return 0
+}
+
+// LoopJournal has what a loop keeps of its rounds, from feature level 10.
+type LoopJournal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Output        []*LoopEntry           `protobuf:"bytes,1,rep,name=output,proto3" json:"output,omitempty"`
+	FirstEntry    uint64                 `protobuf:"varint,2,opt,name=first_entry,json=firstEntry,proto3" json:"first_entry,omitempty"` // above from_entry if the farm has dropped output in between
+	NextEntry     uint64                 `protobuf:"varint,3,opt,name=next_entry,json=nextEntry,proto3" json:"next_entry,omitempty"`
+	MoreOutput    bool                   `protobuf:"varint,4,opt,name=more_output,json=moreOutput,proto3" json:"more_output,omitempty"`               // a further query gets more at once
+	SeriesRounds  []uint64               `protobuf:"varint,5,rep,packed,name=series_rounds,json=seriesRounds,proto3" json:"series_rounds,omitempty"`  // at most 1000 evenly spaced rounds, and the newest one
+	SeriesValues  []float64              `protobuf:"fixed64,6,rep,packed,name=series_values,json=seriesValues,proto3" json:"series_values,omitempty"` // Step.value in these rounds, where it was a number
+	Files         []*LoopFiles           `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`                                            // of stored rounds, the oldest first. Later files replace earlier ones
+	NextBundle    uint64                 `protobuf:"varint,8,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"`
+	MoreFiles     bool                   `protobuf:"varint,9,opt,name=more_files,json=moreFiles,proto3" json:"more_files,omitempty"`
+	LacksFiles    bool                   `protobuf:"varint,10,opt,name=lacks_files,json=lacksFiles,proto3" json:"lacks_files,omitempty"` // files from from_bundle on can be missing, up to Step.files_lost_round
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoopJournal) Reset() {
+	*x = LoopJournal{}
+	mi := &file_farm_proto_msgTypes[212]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoopJournal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoopJournal) ProtoMessage() {}
+
+func (x *LoopJournal) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[212]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
+func (*LoopJournal) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{212}
+}
+
+func (x *LoopJournal) GetOutput() []*LoopEntry {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+func (x *LoopJournal) GetFirstEntry() uint64 {
+	if x != nil {
+		return x.FirstEntry
+	}
+	return 0
+}
+
+func (x *LoopJournal) GetNextEntry() uint64 {
+	if x != nil {
+		return x.NextEntry
+	}
+	return 0
+}
+
+func (x *LoopJournal) GetMoreOutput() bool {
+	if x != nil {
+		return x.MoreOutput
+	}
+	return false
+}
+
+func (x *LoopJournal) GetSeriesRounds() []uint64 {
+	if x != nil {
+		return x.SeriesRounds
+	}
+	return nil
+}
+
+func (x *LoopJournal) GetSeriesValues() []float64 {
+	if x != nil {
+		return x.SeriesValues
+	}
+	return nil
+}
+
+func (x *LoopJournal) GetFiles() []*LoopFiles {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *LoopJournal) GetNextBundle() uint64 {
+	if x != nil {
+		return x.NextBundle
+	}
+	return 0
+}
+
+func (x *LoopJournal) GetMoreFiles() bool {
+	if x != nil {
+		return x.MoreFiles
+	}
+	return false
+}
+
+func (x *LoopJournal) GetLacksFiles() bool {
+	if x != nil {
+		return x.LacksFiles
+	}
+	return false
+}
+
+// LoopEntry is a piece of a loop's output, or one of its warnings.
+//
+// The kinds of output are stdout, stderr, cut (the task has printed more than farm keeps) and dropped
+// (the rounds after this one were dropped, and repeat). The kinds of warnings are notice (as in Task),
+// printed (a line of stderr that begins with "warning: "), discarded and discarded-by-message (the text
+// names a file, as in Task), and more (the farm keeps no further warnings of some kind).
+type LoopEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Round         uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Text          []byte                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoopEntry) Reset() {
+	*x = LoopEntry{}
+	mi := &file_farm_proto_msgTypes[213]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoopEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoopEntry) ProtoMessage() {}
+
+func (x *LoopEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[213]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
+func (*LoopEntry) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{213}
+}
+
+func (x *LoopEntry) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *LoopEntry) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *LoopEntry) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *LoopEntry) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+// LoopFiles has the files that a cell of a loop has created.
+type LoopFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Round         uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Files         *Manifest              `protobuf:"bytes,3,opt,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoopFiles) Reset() {
+	*x = LoopFiles{}
+	mi := &file_farm_proto_msgTypes[214]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoopFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoopFiles) ProtoMessage() {}
+
+func (x *LoopFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[214]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
+func (*LoopFiles) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{214}
+}
+
+func (x *LoopFiles) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *LoopFiles) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *LoopFiles) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 // ListLoops asks for the running, failed and recently stopped loops.
 type ListLoops struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -19383,7 +19739,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19395,7 +19751,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19408,7 +19764,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 // Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
@@ -19441,6 +19797,14 @@ type Step struct {
 	LastLoss      string `protobuf:"bytes,36,opt,name=last_loss,json=lastLoss,proto3" json:"last_loss,omitempty"`                // the cause of the newest loss
 	FailedRound   uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`      // a task has failed in this round, and the rounds after done were dropped; otherwise 0
 	StoresBecause string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"` // the reason why recent rounds were stored in spite of store_every, or empty
+	// What a loop keeps of its rounds, from feature level 10. Not in a LoopList.
+	Value          string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's cell: JSON, unless it is long or not finite
+	ValueRound     uint64       `protobuf:"varint,51,opt,name=value_round,json=valueRound,proto3" json:"value_round,omitempty"`
+	Warnings       []*LoopEntry `protobuf:"bytes,52,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // the first occurrence of each
+	KeepsFiles     bool         `protobuf:"varint,53,opt,name=keeps_files,json=keepsFiles,proto3" json:"keeps_files,omitempty"` // as in Work
+	FileBytes      uint64       `protobuf:"varint,54,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	FilesLostRound uint64       `protobuf:"varint,55,opt,name=files_lost_round,json=filesLostRound,proto3" json:"files_lost_round,omitempty"` // files of the rounds up to this one can be missing
+	Journal        *LoopJournal `protobuf:"bytes,56,opt,name=journal,proto3" json:"journal,omitempty"`
 	// Details. The numbers are positions in namespaces.
 	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
@@ -19456,7 +19820,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19468,7 +19832,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19481,7 +19845,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *Step) GetId() string {
@@ -19652,6 +20016,55 @@ func (x *Step) GetStoresBecause() string {
 	return ""
 }
 
+func (x *Step) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Step) GetValueRound() uint64 {
+	if x != nil {
+		return x.ValueRound
+	}
+	return 0
+}
+
+func (x *Step) GetWarnings() []*LoopEntry {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Step) GetKeepsFiles() bool {
+	if x != nil {
+		return x.KeepsFiles
+	}
+	return false
+}
+
+func (x *Step) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
+}
+
+func (x *Step) GetFilesLostRound() uint64 {
+	if x != nil {
+		return x.FilesLostRound
+	}
+	return 0
+}
+
+func (x *Step) GetJournal() *LoopJournal {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
 func (x *Step) GetNamespaces() []string {
 	if x != nil {
 		return x.Namespaces
@@ -19717,7 +20130,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19729,7 +20142,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19742,7 +20155,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -20453,7 +20866,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xc1\x06\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xe0\x06\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -20465,7 +20878,9 @@ const file_farm_proto_rawDesc = "" +
 	"stderr_cut\x18\x06 \x01(\bR\tstderrCut\x12(\n" +
 	"\x05error\x18\a \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x18\n" +
 	"\aresults\x18\b \x03(\fR\aresults\x12+\n" +
-	"\x06failed\x182 \x03(\v2\x13.farm.v1.InputErrorR\x06failed\x12\x19\n" +
+	"\x06failed\x182 \x03(\v2\x13.farm.v1.InputErrorR\x06failed\x12\x1d\n" +
+	"\n" +
+	"file_names\x183 \x01(\fR\tfileNames\x12\x19\n" +
 	"\aencoded\x18\x96\x01 \x03(\fR\aencoded\x12 \n" +
 	"\vresult_type\x18\x97\x01 \x01(\tR\n" +
 	"resultType\x12$\n" +
@@ -21462,22 +21877,61 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
-	"storeEvery\"\x95\x01\n" +
+	"storeEvery\"\xa1\x01\n" +
 	"\n" +
 	"ChangeStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
-	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"C\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"O\n" +
 	"\x06Change\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04SEAL\x10\x01\x12\b\n" +
 	"\x04STOP\x10\x02\x12\b\n" +
 	"\x04UNDO\x10\x03\x12\n" +
 	"\n" +
-	"\x06REMOVE\x10\x04\"3\n" +
+	"\x06REMOVE\x10\x04\x12\n" +
+	"\n" +
+	"\x06RESUME\x102\"d\n" +
 	"\aGetStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
-	"\adetails\x18\x02 \x01(\bR\adetails\"\v\n" +
-	"\tListLoops\"\xeb\a\n" +
+	"\adetails\x18\x02 \x01(\bR\adetails\x12/\n" +
+	"\ajournal\x182 \x01(\v2\x15.farm.v1.JournalQueryR\ajournal\"\xb7\x01\n" +
+	"\fJournalQuery\x12\x16\n" +
+	"\x06output\x18\x01 \x01(\bR\x06output\x12\x1d\n" +
+	"\n" +
+	"from_entry\x18\x02 \x01(\x04R\tfromEntry\x12!\n" +
+	"\flast_entries\x18\x03 \x01(\x04R\vlastEntries\x12\x16\n" +
+	"\x06series\x18\x04 \x01(\bR\x06series\x12\x14\n" +
+	"\x05files\x18\x05 \x01(\bR\x05files\x12\x1f\n" +
+	"\vfrom_bundle\x18\x06 \x01(\x04R\n" +
+	"fromBundle\"\xef\x02\n" +
+	"\vLoopJournal\x12*\n" +
+	"\x06output\x18\x01 \x03(\v2\x12.farm.v1.LoopEntryR\x06output\x12\x1f\n" +
+	"\vfirst_entry\x18\x02 \x01(\x04R\n" +
+	"firstEntry\x12\x1d\n" +
+	"\n" +
+	"next_entry\x18\x03 \x01(\x04R\tnextEntry\x12\x1f\n" +
+	"\vmore_output\x18\x04 \x01(\bR\n" +
+	"moreOutput\x12#\n" +
+	"\rseries_rounds\x18\x05 \x03(\x04R\fseriesRounds\x12#\n" +
+	"\rseries_values\x18\x06 \x03(\x01R\fseriesValues\x12(\n" +
+	"\x05files\x18\a \x03(\v2\x12.farm.v1.LoopFilesR\x05files\x12\x1f\n" +
+	"\vnext_bundle\x18\b \x01(\x04R\n" +
+	"nextBundle\x12\x1d\n" +
+	"\n" +
+	"more_files\x18\t \x01(\bR\tmoreFiles\x12\x1f\n" +
+	"\vlacks_files\x18\n" +
+	" \x01(\bR\n" +
+	"lacksFiles\"g\n" +
+	"\tLoopEntry\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1c\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text\"h\n" +
+	"\tLoopFiles\x12\x14\n" +
+	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
+	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\v\n" +
+	"\tListLoops\"\xec\t\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -21504,7 +21958,17 @@ const file_farm_proto_rawDesc = "" +
 	"\rlosses_in_row\x18# \x01(\x04R\vlossesInRow\x12\x1b\n" +
 	"\tlast_loss\x18$ \x01(\tR\blastLoss\x12!\n" +
 	"\ffailed_round\x18% \x01(\x04R\vfailedRound\x12%\n" +
-	"\x0estores_because\x18& \x01(\tR\rstoresBecause\x12\x1e\n" +
+	"\x0estores_because\x18& \x01(\tR\rstoresBecause\x12\x14\n" +
+	"\x05value\x182 \x01(\tR\x05value\x12\x1f\n" +
+	"\vvalue_round\x183 \x01(\x04R\n" +
+	"valueRound\x12.\n" +
+	"\bwarnings\x184 \x03(\v2\x12.farm.v1.LoopEntryR\bwarnings\x12\x1f\n" +
+	"\vkeeps_files\x185 \x01(\bR\n" +
+	"keepsFiles\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x186 \x01(\x04R\tfileBytes\x12(\n" +
+	"\x10files_lost_round\x187 \x01(\x04R\x0efilesLostRound\x12.\n" +
+	"\ajournal\x188 \x01(\v2\x14.farm.v1.LoopJournalR\ajournal\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x14 \x03(\tR\n" +
 	"namespaces\x12\x14\n" +
@@ -21597,7 +22061,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 224)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 228)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -21815,19 +22279,23 @@ var file_farm_proto_goTypes = []any{
 	(*OpenStep)(nil),          // 213: farm.v1.OpenStep
 	(*ChangeStep)(nil),        // 214: farm.v1.ChangeStep
 	(*GetStep)(nil),           // 215: farm.v1.GetStep
-	(*ListLoops)(nil),         // 216: farm.v1.ListLoops
-	(*Step)(nil),              // 217: farm.v1.Step
-	(*LoopList)(nil),          // 218: farm.v1.LoopList
-	nil,                       // 219: farm.v1.Work.ArgsEntry
-	nil,                       // 220: farm.v1.Work.FilesEntry
-	nil,                       // 221: farm.v1.Submit.ResourcesEntry
-	nil,                       // 222: farm.v1.JobSpec.FilesEntry
-	nil,                       // 223: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 224: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 225: farm.v1.Overview.TasksEntry
-	nil,                       // 226: farm.v1.TaskWork.FilesEntry
-	nil,                       // 227: farm.v1.Resources.CountedEntry
-	nil,                       // 228: farm.v1.Step.ObstaclesEntry
+	(*JournalQuery)(nil),      // 216: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 217: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 218: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 219: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 220: farm.v1.ListLoops
+	(*Step)(nil),              // 221: farm.v1.Step
+	(*LoopList)(nil),          // 222: farm.v1.LoopList
+	nil,                       // 223: farm.v1.Work.ArgsEntry
+	nil,                       // 224: farm.v1.Work.FilesEntry
+	nil,                       // 225: farm.v1.Submit.ResourcesEntry
+	nil,                       // 226: farm.v1.JobSpec.FilesEntry
+	nil,                       // 227: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 228: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 229: farm.v1.Overview.TasksEntry
+	nil,                       // 230: farm.v1.TaskWork.FilesEntry
+	nil,                       // 231: farm.v1.Resources.CountedEntry
+	nil,                       // 232: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -21851,7 +22319,7 @@ var file_farm_proto_depIdxs = []int32{
 	213, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
 	214, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
 	215, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	216, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	220, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -21915,8 +22383,8 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	217, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	218, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	221, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	222, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
 	186, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
@@ -21940,15 +22408,15 @@ var file_farm_proto_depIdxs = []int32{
 	205, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	219, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	223, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	220, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	224, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	221, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	225, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
 	161, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
@@ -21971,9 +22439,9 @@ var file_farm_proto_depIdxs = []int32{
 	159, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	222, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	226, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
 	161, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	223, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	227, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -21986,7 +22454,7 @@ var file_farm_proto_depIdxs = []int32{
 	77,  // 153: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	13,  // 154: farm.v1.Task.options:type_name -> farm.v1.Submit
 	160, // 155: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	224, // 156: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	228, // 156: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	11,  // 157: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	12,  // 158: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	80,  // 159: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
@@ -22009,7 +22477,7 @@ var file_farm_proto_depIdxs = []int32{
 	76,  // 176: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	76,  // 177: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	91,  // 178: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	225, // 179: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	229, // 179: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	94,  // 180: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	95,  // 181: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	95,  // 182: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -22024,7 +22492,7 @@ var file_farm_proto_depIdxs = []int32{
 	99,  // 191: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	152, // 192: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	10,  // 193: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	226, // 194: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	230, // 194: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
 	161, // 195: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	104, // 196: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	105, // 197: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
@@ -22074,7 +22542,7 @@ var file_farm_proto_depIdxs = []int32{
 	156, // 241: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
 	156, // 242: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	151, // 243: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	227, // 244: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	231, // 244: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
 	2,   // 245: farm.v1.Complete.ending:type_name -> farm.v1.Ending
 	159, // 246: farm.v1.Complete.put:type_name -> farm.v1.Item
 	79,  // 247: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
@@ -22140,52 +22608,58 @@ var file_farm_proto_depIdxs = []int32{
 	206, // 307: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
 	13,  // 308: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
 	4,   // 309: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	228, // 310: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 311: farm.v1.Step.failed:type_name -> farm.v1.Task
-	217, // 312: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 313: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 314: farm.v1.Farm.One:input_type -> farm.v1.Call
-	140, // 315: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	211, // 316: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	144, // 317: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	153, // 318: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	155, // 319: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	163, // 320: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	165, // 321: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	167, // 322: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	131, // 323: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	167, // 324: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	133, // 325: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	135, // 326: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	189, // 327: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	190, // 328: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	192, // 329: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	191, // 330: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	194, // 331: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 332: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 333: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	141, // 334: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	212, // 335: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	169, // 336: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	154, // 337: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	155, // 338: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	164, // 339: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	166, // 340: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	168, // 341: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	132, // 342: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	168, // 343: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	134, // 344: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	136, // 345: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	129, // 346: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	193, // 347: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	193, // 348: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	193, // 349: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	195, // 350: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	332, // [332:351] is the sub-list for method output_type
-	313, // [313:332] is the sub-list for method input_type
-	313, // [313:313] is the sub-list for extension type_name
-	313, // [313:313] is the sub-list for extension extendee
-	0,   // [0:313] is the sub-list for field type_name
+	216, // 310: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	218, // 311: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	219, // 312: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	160, // 313: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	218, // 314: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	217, // 315: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	232, // 316: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 317: farm.v1.Step.failed:type_name -> farm.v1.Task
+	221, // 318: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 319: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 320: farm.v1.Farm.One:input_type -> farm.v1.Call
+	140, // 321: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	211, // 322: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	144, // 323: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	153, // 324: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	155, // 325: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	163, // 326: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	165, // 327: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	167, // 328: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	131, // 329: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	167, // 330: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	133, // 331: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	135, // 332: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	189, // 333: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	190, // 334: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	192, // 335: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	191, // 336: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	194, // 337: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 338: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 339: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	141, // 340: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	212, // 341: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	169, // 342: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	154, // 343: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	155, // 344: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	164, // 345: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	166, // 346: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	168, // 347: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	132, // 348: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	168, // 349: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	134, // 350: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	136, // 351: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	129, // 352: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	193, // 353: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	193, // 354: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	193, // 355: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	195, // 356: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	338, // [338:357] is the sub-list for method output_type
+	319, // [319:338] is the sub-list for method input_type
+	319, // [319:319] is the sub-list for extension type_name
+	319, // [319:319] is the sub-list for extension extendee
+	0,   // [0:319] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -22333,7 +22807,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   224,
+			NumMessages:   228,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

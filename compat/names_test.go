@@ -35,6 +35,9 @@ var needed = map[string][]string{
 		"scheduler.OpenStep.StoreEvery", "scheduler.Complete.Stretch", "scheduler.Complete.Draft", "scheduler.DraftLost",
 		"scheduler.Draft", "scheduler.State.DraftOf", "scheduler.StretchInfo", "scheduler.StepInfo.StretchInfo", "scheduler.StepDetails.StretchInfo",
 	},
+	"the leader shows what a loop keeps of its rounds": {
+		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
+	},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

@@ -11,7 +11,7 @@ import (
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{stagedPrefix, savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{journalFilesPrefix, stagedPrefix, savedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
 // A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
@@ -50,6 +50,9 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
+	case journalFilesPrefix:
+		bundle := readBundleRecord(b)
+		return "loop " + bundle.loop, []*chunk.Manifest{&bundle.Files}
 	case "i/":
 		it, _ := readItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}

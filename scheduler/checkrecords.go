@@ -80,6 +80,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		_, err := s.steps.decode(b)
 		return err
 	})
+	each(journalFilesPrefix, func(_ string, b []byte) error {
+		held.add(&readBundleRecord(b).Files)
+		return nil
+	})
 	s.retention.check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {

@@ -51,6 +51,12 @@ var setbacks = []behaviour{
 var deeds = []behaviour{
 	{"large result", 8, always, func(a *attempt) { a.LargeResult = ManifestOf(a.chunk("result")) }},
 	{"output files", 3, (*attempt).isProcess, func(a *attempt) { a.Files = ManifestOf(a.chunk("files")) }},
+	{"files of a round", 2, (*attempt).isMethod, func(a *attempt) {
+		a.Files, a.Outcome = ManifestOf(a.chunk("files")), encodeOutcome(&api.Outcome{FileNames: []byte{byte(a.roll("names", 2))}})
+	}},
+	{"output of a round", 2, func(a *attempt) bool { return a.task.Namespace != "" && a.Outcome == nil }, func(a *attempt) {
+		a.Outcome = encodeOutcome(&api.Outcome{Value: []byte("1"), Stdout: []byte("x"), Notice: "slow"})
+	}},
 	{"discarded files", 5, (*attempt).isProcess, func(a *attempt) { a.Discarded = DiscardedFiles{Count: 1} }},
 	{"handler's transaction", 2, (*attempt).isHandler, func(a *attempt) { a.Access = cmp.Or(a.Access, a.accessTo(a.namespace())) }},
 	{"vote", 6, always, func(a *attempt) { a.VotesToStop = true }},
@@ -220,6 +226,10 @@ func outcomeOf(inputs, failed int) []byte {
 	if failed >= 0 {
 		o.Results[failed], o.Failed = nil, []*api.InputError{{Index: uint32(failed)}}
 	}
+	return encodeOutcome(o)
+}
+
+func encodeOutcome(o *api.Outcome) []byte {
 	b, _ := proto.Marshal(o)
 	return b
 }

@@ -376,6 +376,9 @@ const (
 
 	// storedStretches is the level from which a loop can store its variables only now and then. See steps_stretch.go.
 	storedStretches = 10
+	// loopJournals is the level from which a loop keeps output, warnings, values and files of its
+	// earlier rounds. See journal.go.
+	loopJournals = 10
 )
 
 // RaiseLevel raises the feature level.

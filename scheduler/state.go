@@ -210,6 +210,7 @@ func Load(rec Records) (*State, error) {
 	each(trailPrefix, s.namespaces.loadTrail)
 	each(openStepPrefix, s.steps.load)
 	each(stepTotalsKey, s.steps.loadTotals)
+	each(journalExpiryPrefix, s.steps.journals.loadExpiry)
 	each("j/", s.loadJob)
 	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
@@ -304,6 +305,7 @@ func emptyState(rec Records) *State {
 	}
 	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
+	s.steps.journals = journalStore{rec: rec, files: &s.blobs.files}
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)

@@ -120,6 +120,7 @@ func (s *State) applyDue(previous int64) {
 	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
 	s.wakeSteps()
+	s.steps.journals.sweep(s.Clock)
 }
 
 func (s *State) expireRatesAndLifetimes() {
@@ -180,6 +181,9 @@ func (s *State) NextDeadline() (at int64) {
 		next(spares[0].until)
 	}
 	s.steps.eachDeadline(next)
+	if due := s.steps.journals.nextExpiry(s.Clock); due != 0 {
+		next(due)
+	}
 	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.remains() {
 		next(s.Clock)
 	}

@@ -9,7 +9,7 @@ import (
 
 // A loop begins a round when all cells and messages of the round before have succeeded. Nothing
 // grows with the rounds: each cell replaces the finished cell of its namespace, and messages are
-// not kept (see storeFinished).
+// not kept (see storeFinished). Only the journal has something of earlier rounds (see journal.go).
 
 func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
 func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round && x.failed == 0 }
@@ -68,6 +68,7 @@ func (s *State) endRound(x *stepRecord) {
 // storeRounds records that the namespaces show all rounds up to done.
 func (s *State) storeRounds(x *stepRecord, done uint64) {
 	x.done = done
+	s.journalStored(x, done)
 	if h := &x.stretch; h.every != 0 {
 		h.storedAt, h.proven = s.Clock, true
 	}

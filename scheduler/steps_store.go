@@ -53,6 +53,8 @@ type stepStore struct {
 	memory  uint64
 	pending []*stepRecord // for advanceStep
 	dirty   []*stepRecord
+
+	journals journalStore
 }
 
 type wakingStep struct{ step *stepRecord }
@@ -150,6 +152,7 @@ func (l *stepStore) reopen(x *stepRecord, now int64) {
 		l.removeClosed(x.expiryKey())
 		x.wake = 0
 		l.add(x)
+		l.journals.reopen(x)
 	}
 	l.changed(x, now)
 }
@@ -168,12 +171,14 @@ func (l *stepStore) unload(x *stepRecord) {
 // remove forgets an open step without live tasks.
 func (l *stepStore) remove(x *stepRecord) {
 	l.unload(x)
+	l.journals.remove(x)
 	l.rec.Delete(stepGroupPrefix + x.id)
 }
 
 // close moves a step to the disk.
 func (l *stepStore) close(x *stepRecord, now int64) {
 	l.unload(x)
+	l.journals.close(x, now)
 	x.wake = now + x.keep()
 	b := x.record()
 	size := uint64(closedStepOverhead + len(b) + len(l.rec.Get(stepGroupPrefix+x.id)))

@@ -172,6 +172,7 @@ func (s *State) dropStretch(x *stepRecord) {
 	h.renamedAfter, h.keptSuffix, h.suffix = x.done, x.suffixOf(x.done), s.Order
 	h.proven = false
 	h.enter(closed)
+	s.journalDropped(x, x.done)
 	x.round, x.created = x.done, uint64(len(x.group))
 	x.refusal, x.refused, x.stalled = "", false, nil
 }

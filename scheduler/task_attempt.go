@@ -147,6 +147,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.retention.observer.Reported(t, c)
 	s.blocked.dropCondition(t)
 	s.tallyReport(t, c)
+	s.journalReport(t, c)
 	t.inputsDone = c.InputsDone
 	if keepsFailedFiles(t, c, s.Level) {
 		s.blobs.holdOutputFiles(t, c.Files)
