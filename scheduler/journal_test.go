@@ -222,6 +222,35 @@ func TestJournalForgetsDroppedRounds(t *testing.T) {
 	}
 }
 
+func TestJournalFollowsStretches(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(5, false))
+	runTo := func(round uint64, value string) {
+		for len(s.heads()) > 0 && s.loop().RunningRound != round {
+			task := s.heads()[0]
+			c := s.run(task)
+			if task.isCell() && !s.state.DraftOf(task).Stores {
+				c.Outcome = s.reportWith(&api.Outcome{Value: []byte(value), Notice: value}, "").Outcome
+			}
+			s.state.Step(c)
+		}
+	}
+	runTo(2, "1")
+	runTo(4, "-7")
+	s.restartWorker()
+	runTo(2, "-7")
+	if j := s.journal(); j.Value != "1" || j.ValueRound != 1 {
+		t.Errorf("after the loss, the value is %s of round %d", j.Value, j.ValueRound)
+	}
+	runTo(6, "2")
+	j := s.journal()
+	s.wantEntries(j.Output, "1  dropped")
+	s.wantEntries(j.Warnings, "1 c0 notice 1", "2 c0 notice 2")
+	if got := fmt.Sprint(j.SeriesValues); got != "[1 2 2 2 2]" {
+		t.Errorf("the series is %s", got)
+	}
+}
+
 func TestJournalNeedsTheLevel(t *testing.T) {
 	s := newJournalScene(t, loopJournals-1, 3, 1)
 	s.do(s.reportWith(&api.Outcome{Stdout: []byte("one")}, "first"))
