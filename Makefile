@@ -273,7 +273,7 @@ bench-engines: ## compare the speed of the engines with compiled Go and CPython:
 bench-all: build ## measure all figures of docs/performance.md, in about 40 minutes; needs root, and the tools of bench-peers
 	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,objects,reads,tasks,map,commands,small,files $(PEERS)"
+	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
 	$(GO) test ./bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
 	$(GO) test ./bench -run XXX -count 3 -bench Submit -benchtime 9x
 	$(GO) test ./bench -run XXX -count 3 -bench 'ContextResume|Customers' -benchtime 1x -v

@@ -17,6 +17,7 @@ type step struct {
 	Go, Python     stepCode
 	Method         *methodCall // instead of Go and Python
 	Scatter        int         // random numbers to scatter, instead of all three
+	Loop           *timedLoop  // instead of all four, and of Runs
 }
 
 // stepCode is a step in one language. The expression Check must be true after all runs.
@@ -105,7 +106,11 @@ func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper,
 	contenders = append(contenders, peer)
 	var tables []*table
 	for _, x := range steps {
-		tables = append(tables, newTable(x.title, "median ms"))
+		unit := "median ms"
+		if x.Loop != nil {
+			unit = "mean ms"
+		}
+		tables = append(tables, newTable(x.title, unit))
 	}
 	for range s.rounds {
 		for _, c := range contenders {

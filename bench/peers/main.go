@@ -51,7 +51,7 @@ func run(ctx context.Context) error {
 		return err
 	})
 	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start",
-		"cases to measure; the further cases methods, objects and reads need root")
+		"cases to measure; the further cases methods, rounds, objects and reads need root")
 	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
 	flag.Parse()
 	if len(s.farms) == 0 || s.rounds < 1 {
@@ -95,6 +95,8 @@ func (s *settings) measure(ctx context.Context, name string) (err error) {
 		return s.compareReads(ctx)
 	case "methods":
 		return s.compareMethods(ctx)
+	case "rounds":
+		return s.compareRounds(ctx)
 	}
 	j, ok := jobs[name]
 	if !ok {

@@ -107,17 +107,22 @@ func (s *settings) compareMethods(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.compareSteps(ctx, methodSteps, stepper{"Ray", s.rayCommand}, actor)
+	return s.compareSteps(ctx, methodSteps, s.ray(rayMethods), actor)
+}
+
+// ray returns the contender that runs a script with Ray.
+func (s *settings) ray(script string) stepper {
+	return stepper{"Ray", func(ctx context.Context, dir string) (*exec.Cmd, error) { return s.rayCommand(ctx, dir, script) }}
 }
 
 // rayCommand keeps Ray on this machine. Ray contacts outside addresses when it starts, so it gets a network namespace with nothing but
 // loopback. That needs root.
-func (s *settings) rayCommand(ctx context.Context, dir string) (*exec.Cmd, error) {
+func (s *settings) rayCommand(ctx context.Context, dir, script string) (*exec.Cmd, error) {
 	// Without this file in its home, Ray waits for the metadata servers of clouds.
 	if err := os.WriteFile(filepath.Join(dir, "ray_bootstrap_config.yaml"), []byte("{}\n"), 0o600); err != nil {
 		return nil, err
 	}
-	cmd := command(ctx, dir, "unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@"`, "sh", s.python, "-c", rayMethods)
+	cmd := command(ctx, dir, "unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@"`, "sh", s.python, "-c", script)
 	cmd.Env = append(cmd.Env,
 		"HOME="+dir,
 		"RAY_TMPDIR="+s.dir, // the path of a socket below dir could be too long

@@ -1,6 +1,6 @@
-// Command steps is farm's side of the cases "contexts" and "methods" of bench/peers. It starts a farm in the current folder with the
+// Command steps is farm's side of the cases "contexts", "methods" and "rounds" of bench/peers. It starts a farm in the current folder with the
 // farm command that its first argument names. Then it reads a list of steps as JSON, and prints the median milliseconds of each step.
-// With the folder of a package as a second argument, the steps call the methods of its type Actor.
+// With the folder of a package as a second argument, the steps call the methods of its type Actor, or run its loops.
 package main
 
 import (
@@ -32,6 +32,7 @@ type step struct {
 	// Driven as a loop of this program.
 	Rounds int
 	Driven bool
+	Loop   *timedLoop // instead of a cell or a method
 	Method struct {
 		Setup, Step string
 		Want        int
@@ -73,6 +74,9 @@ func run() (err error) {
 			return err
 		}
 		measure = func(s step) (float64, error) {
+			if s.Loop != nil {
+				return s.measureLoop(ctx, client, os.Args[2], program)
+			}
 			if s.Method.Batches > 0 {
 				return s.measureDeployed(ctx, client, program)
 			}
@@ -82,7 +86,7 @@ func run() (err error) {
 	medians := make([]float64, len(steps))
 	for i, s := range steps {
 		if medians[i], err = measure(s); err != nil {
-			return fmt.Errorf("%s: %w", cmp.Or(s.Go.Step, s.Method.Step), err)
+			return fmt.Errorf("%s: %w", cmp.Or(s.Go.Step, s.Method.Step, fmt.Sprint(s.Loop)), err)
 		}
 	}
 	return json.NewEncoder(os.Stdout).Encode(medians)
