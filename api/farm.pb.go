@@ -11057,9 +11057,10 @@ type MessageList struct {
 	Due   uint64                 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
 	// At most 100 failed or cancelled messages, with only ID, namespace, state and error. The first two are empty if the farm
 	// no longer keeps the message, or if the token does not apply to it.
-	Failed        []*Task  `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
-	Cells         uint64   `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"` // namespaces in which the cell of a plain step is unfinished
-	Loops         []string `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`  // loops in the middle of a round there
+	Failed        []*Task           `protobuf:"bytes,2,rep,name=failed,proto3" json:"failed,omitempty"`
+	Cells         uint64            `protobuf:"varint,2300,opt,name=cells,proto3" json:"cells,omitempty"`                                                                                                           // namespaces in which the cell of a plain step is unfinished
+	Loops         []string          `protobuf:"bytes,2301,rep,name=loops,proto3" json:"loops,omitempty"`                                                                                                            // loops in the middle of a round there
+	StoredRounds  map[string]uint64 `protobuf:"bytes,30,rep,name=stored_rounds,json=storedRounds,proto3" json:"stored_rounds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // Step.done of the loops that have store_every
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11118,6 +11119,13 @@ func (x *MessageList) GetCells() uint64 {
 func (x *MessageList) GetLoops() []string {
 	if x != nil {
 		return x.Loops
+	}
+	return nil
+}
+
+func (x *MessageList) GetStoredRounds() map[string]uint64 {
+	if x != nil {
+		return x.StoredRounds
 	}
 	return nil
 }
@@ -15032,6 +15040,7 @@ type Complete struct {
 	// With SUCCESS in a stretch: the draft on which the attempt has really run, as in StepPlace.
 	Stretch       uint64 `protobuf:"varint,31,opt,name=stretch,proto3" json:"stretch,omitempty"`
 	Draft         uint64 `protobuf:"varint,32,opt,name=draft,proto3" json:"draft,omitempty"`
+	Storing       int64  `protobuf:"varint,39,opt,name=storing,proto3" json:"storing,omitempty"` // for a task of a step: the time after took in which the worker has hashed and uploaded chunks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15265,6 +15274,13 @@ func (x *Complete) GetStretch() uint64 {
 func (x *Complete) GetDraft() uint64 {
 	if x != nil {
 		return x.Draft
+	}
+	return 0
+}
+
+func (x *Complete) GetStoring() int64 {
+	if x != nil {
+		return x.Storing
 	}
 	return 0
 }
@@ -21141,12 +21157,16 @@ const file_farm_proto_rawDesc = "" +
 	"\aorigins\x18\x01 \x03(\tR\aorigins\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x02 \x03(\tR\n" +
-	"namespaces\"t\n" +
+	"namespaces\"\x82\x02\n" +
 	"\vMessageList\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12%\n" +
 	"\x06failed\x18\x02 \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x15\n" +
 	"\x05cells\x18\xfc\x11 \x01(\x04R\x05cells\x12\x15\n" +
-	"\x05loops\x18\xfd\x11 \x03(\tR\x05loops\"f\n" +
+	"\x05loops\x18\xfd\x11 \x03(\tR\x05loops\x12K\n" +
+	"\rstored_rounds\x18\x1e \x03(\v2&.farm.v1.MessageList.StoredRoundsEntryR\fstoredRounds\x1a?\n" +
+	"\x11StoredRoundsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"f\n" +
 	"\fVariableInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -21517,7 +21537,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x9c\a\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xb6\a\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -21548,7 +21568,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\x12#\n" +
 	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\x12\x18\n" +
 	"\astretch\x18\x1f \x01(\x04R\astretch\x12\x14\n" +
-	"\x05draft\x18  \x01(\x04R\x05draft\"\x96\x01\n" +
+	"\x05draft\x18  \x01(\x04R\x05draft\x12\x18\n" +
+	"\astoring\x18' \x01(\x03R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -22061,7 +22082,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 228)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 229)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -22294,8 +22315,9 @@ var file_farm_proto_goTypes = []any{
 	nil,                       // 228: farm.v1.Task.DuplicateSubtasksEntry
 	nil,                       // 229: farm.v1.Overview.TasksEntry
 	nil,                       // 230: farm.v1.TaskWork.FilesEntry
-	nil,                       // 231: farm.v1.Resources.CountedEntry
-	nil,                       // 232: farm.v1.Step.ObstaclesEntry
+	nil,                       // 231: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 232: farm.v1.Resources.CountedEntry
+	nil,                       // 233: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -22503,163 +22525,164 @@ var file_farm_proto_depIdxs = []int32{
 	159, // 202: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	111, // 203: farm.v1.History.versions:type_name -> farm.v1.Version
 	76,  // 204: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	61,  // 205: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	70,  // 206: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	119, // 207: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	118, // 208: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	117, // 209: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	116, // 210: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	129, // 211: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	138, // 212: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 213: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	196, // 214: farm.v1.Status.security:type_name -> farm.v1.Security
-	125, // 215: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	123, // 216: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	124, // 217: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	137, // 218: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	188, // 219: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	126, // 220: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	130, // 221: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	151, // 222: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	151, // 223: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	139, // 224: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	142, // 225: farm.v1.Event.output:type_name -> farm.v1.Output
-	143, // 226: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	76,  // 227: farm.v1.Event.task:type_name -> farm.v1.Task
-	150, // 228: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	157, // 229: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	156, // 230: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	156, // 231: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	142, // 232: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	143, // 233: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	149, // 234: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	145, // 235: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	147, // 236: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	160, // 237: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 238: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	160, // 239: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	148, // 240: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	156, // 241: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	156, // 242: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	151, // 243: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	231, // 244: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 245: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	159, // 246: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 247: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 248: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	176, // 249: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	177, // 250: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	182, // 251: farm.v1.Complete.access:type_name -> farm.v1.Access
-	158, // 252: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	160, // 253: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	152, // 254: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	160, // 255: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	160, // 256: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	162, // 257: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	160, // 258: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	160, // 259: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	160, // 260: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	160, // 261: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	160, // 262: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 263: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 264: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 265: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	170, // 266: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	171, // 267: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	172, // 268: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	156, // 269: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	156, // 270: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	156, // 271: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	156, // 272: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	146, // 273: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	171, // 274: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	61,  // 275: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	178, // 276: farm.v1.Assign.load:type_name -> farm.v1.Load
-	179, // 277: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	160, // 278: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	174, // 279: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	175, // 280: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	151, // 281: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	161, // 282: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	173, // 283: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	160, // 284: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	159, // 285: farm.v1.Load.items:type_name -> farm.v1.Item
-	180, // 286: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	156, // 287: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	181, // 288: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	159, // 289: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	181, // 290: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	183, // 291: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 292: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	159, // 293: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	182, // 294: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 295: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	181, // 296: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	181, // 297: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	187, // 298: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 299: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 300: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	188, // 301: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	188, // 302: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 303: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	197, // 304: farm.v1.Security.token:type_name -> farm.v1.Token
-	197, // 305: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	197, // 306: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	206, // 307: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 308: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 309: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	216, // 310: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	218, // 311: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	219, // 312: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	160, // 313: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	218, // 314: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	217, // 315: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	232, // 316: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 317: farm.v1.Step.failed:type_name -> farm.v1.Task
-	221, // 318: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 319: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 320: farm.v1.Farm.One:input_type -> farm.v1.Call
-	140, // 321: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	211, // 322: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	144, // 323: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	153, // 324: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	155, // 325: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	163, // 326: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	165, // 327: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	167, // 328: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	131, // 329: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	167, // 330: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	133, // 331: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	135, // 332: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	189, // 333: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	190, // 334: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	192, // 335: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	191, // 336: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	194, // 337: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 338: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 339: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	141, // 340: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	212, // 341: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	169, // 342: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	154, // 343: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	155, // 344: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	164, // 345: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	166, // 346: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	168, // 347: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	132, // 348: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	168, // 349: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	134, // 350: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	136, // 351: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	129, // 352: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	193, // 353: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	193, // 354: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	193, // 355: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	195, // 356: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	338, // [338:357] is the sub-list for method output_type
-	319, // [319:338] is the sub-list for method input_type
-	319, // [319:319] is the sub-list for extension type_name
-	319, // [319:319] is the sub-list for extension extendee
-	0,   // [0:319] is the sub-list for field type_name
+	231, // 205: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	61,  // 206: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 207: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 208: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 209: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 210: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 211: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	129, // 212: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	138, // 213: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 214: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	196, // 215: farm.v1.Status.security:type_name -> farm.v1.Security
+	125, // 216: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 217: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 218: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	137, // 219: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	188, // 220: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	126, // 221: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	130, // 222: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	151, // 223: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	151, // 224: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	139, // 225: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	142, // 226: farm.v1.Event.output:type_name -> farm.v1.Output
+	143, // 227: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 228: farm.v1.Event.task:type_name -> farm.v1.Task
+	150, // 229: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	157, // 230: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	156, // 231: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	156, // 232: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	142, // 233: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	143, // 234: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	149, // 235: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	145, // 236: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	147, // 237: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	160, // 238: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 239: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	160, // 240: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	148, // 241: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	156, // 242: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	156, // 243: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	151, // 244: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	232, // 245: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 246: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	159, // 247: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 248: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 249: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	176, // 250: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	177, // 251: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	182, // 252: farm.v1.Complete.access:type_name -> farm.v1.Access
+	158, // 253: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	160, // 254: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	152, // 255: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	160, // 256: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	160, // 257: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	162, // 258: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	160, // 259: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	160, // 260: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	160, // 261: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	160, // 262: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	160, // 263: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 264: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 265: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 266: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	170, // 267: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	171, // 268: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	172, // 269: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	156, // 270: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	156, // 271: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	156, // 272: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	156, // 273: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	146, // 274: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	171, // 275: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	61,  // 276: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	178, // 277: farm.v1.Assign.load:type_name -> farm.v1.Load
+	179, // 278: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	160, // 279: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	174, // 280: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	175, // 281: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	151, // 282: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	161, // 283: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	173, // 284: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	160, // 285: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	159, // 286: farm.v1.Load.items:type_name -> farm.v1.Item
+	180, // 287: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	156, // 288: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	181, // 289: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	159, // 290: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	181, // 291: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	183, // 292: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 293: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	159, // 294: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	182, // 295: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 296: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	181, // 297: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	181, // 298: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	187, // 299: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 300: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 301: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	188, // 302: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	188, // 303: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 304: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	197, // 305: farm.v1.Security.token:type_name -> farm.v1.Token
+	197, // 306: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	197, // 307: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	206, // 308: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 309: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 310: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	216, // 311: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	218, // 312: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	219, // 313: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	160, // 314: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	218, // 315: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	217, // 316: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	233, // 317: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 318: farm.v1.Step.failed:type_name -> farm.v1.Task
+	221, // 319: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 320: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 321: farm.v1.Farm.One:input_type -> farm.v1.Call
+	140, // 322: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	211, // 323: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	144, // 324: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	153, // 325: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	155, // 326: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	163, // 327: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	165, // 328: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	167, // 329: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	131, // 330: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	167, // 331: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	133, // 332: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	135, // 333: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	189, // 334: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	190, // 335: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	192, // 336: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	191, // 337: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	194, // 338: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 339: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 340: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	141, // 341: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	212, // 342: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	169, // 343: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	154, // 344: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	155, // 345: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	164, // 346: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	166, // 347: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	168, // 348: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	132, // 349: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	168, // 350: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	134, // 351: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	136, // 352: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	129, // 353: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	193, // 354: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	193, // 355: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	193, // 356: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	195, // 357: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	339, // [339:358] is the sub-list for method output_type
+	320, // [320:339] is the sub-list for method input_type
+	320, // [320:320] is the sub-list for extension type_name
+	320, // [320:320] is the sub-list for extension extendee
+	0,   // [0:320] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -22807,7 +22830,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   228,
+			NumMessages:   229,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -38,6 +38,7 @@ var needed = map[string][]string{
 	"the leader shows what a loop keeps of its rounds": {
 		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
 	},
+	"the leader names --store-every to a loop that mostly stores": {"scheduler.State.LoopWithoutStretches"},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

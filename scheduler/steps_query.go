@@ -102,6 +102,11 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	} else if !x.isLoop() {
 		v.Failed = s.failedInStep(x, 0, 1)
 	}
+	for _, t := range v.Failed {
+		if t.isCell() && s.isSpoilt(t) { // its round was dropped, but clients must know it as a cell
+			v.CellIDs[x.positions[t.Namespace]] = t.ID
+		}
+	}
 	return v
 }
 
@@ -119,11 +124,30 @@ func (s *State) Loops(token *Token) (list []*StepInfo) {
 // with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
 	for _, x := range s.steps.loops {
-		if _, inGroup := x.positions[namespace]; inGroup && x.round > x.done && !x.undone {
+		isUnfinished := x.round > x.done || x.failed > 0 // a failure in a stretch has dropped its round
+		if _, inGroup := x.positions[namespace]; inGroup && isUnfinished && !x.undone {
 			loops = append(loops, x.id)
 		}
 	}
 	return s.steps.cellsIn[namespace] > 0, loops
+}
+
+// LoopWithoutStretches returns the ID and the round of a task's loop, if that loop stores after each
+// task although it could have OpenStep.StoreEvery. Otherwise the ID is empty.
+func (s *State) LoopWithoutStretches(task string) (id string, round uint64) {
+	t := s.tasks[task]
+	if t == nil {
+		return "", 0
+	}
+	x := s.steps.of(t)
+	if x == nil || !x.isLoop() || x.stretch.every != 0 {
+		return "", 0
+	}
+	withFlag := &OpenStep{Rounds: x.rounds, StoreEvery: second}
+	if storeEveryAllowed(withFlag, x.task, s.Level).Code != OK || s.DeploymentOf(t.Namespace) != nil {
+		return "", 0
+	}
+	return x.id, x.round
 }
 
 // RoundOf returns the round of a live task from 1, the group of its step, and the position of its

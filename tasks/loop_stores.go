@@ -52,3 +52,15 @@ func (l *Loop) shownRound() string {
 	}
 	return fmt.Sprintf("; the namespaces show round %d", l.Done)
 }
+
+// addStoredRounds adds the rounds of one answer to StoredRounds, which keeps the oldest ones.
+func (m *Messages) addStoredRounds(rounds map[string]uint64) {
+	for id, round := range rounds {
+		if m.StoredRounds == nil {
+			m.StoredRounds = map[string]int{}
+		}
+		if _, isKnown := m.StoredRounds[id]; !isKnown {
+			m.StoredRounds[id] = int(round)
+		}
+	}
+}

@@ -31,6 +31,8 @@ type Messages struct {
 	// that are in the middle of a round there. Only View.Messages sets them, from feature level 9.
 	Cells int
 	Loops []string
+	// StoredRounds has Loop.Done for the IDs in Loops that run with StepOptions.StoreEvery.
+	StoredRounds map[string]int
 }
 
 // maxFailedMessages is the greatest length of Messages.Failed.
@@ -66,6 +68,7 @@ func (c *Client) listMessages(ctx context.Context, names []string, stale bool, r
 		}
 		all.Cells += int(r.GetMessages().GetCells())
 		all.Loops = append(all.Loops, r.GetMessages().GetLoops()...)
+		all.addStoredRounds(r.GetMessages().GetStoredRounds())
 	}
 	slices.Sort(all.Loops)
 	all.Loops = slices.Compact(all.Loops)

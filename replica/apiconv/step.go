@@ -179,8 +179,15 @@ func addSteps(list *api.MessageList, s *scheduler.State, namespace string) {
 		list.Cells++
 	}
 	for _, id := range loops {
-		if !slices.Contains(list.Loops, id) {
-			list.Loops = append(list.Loops, id)
+		if slices.Contains(list.Loops, id) {
+			continue
+		}
+		list.Loops = append(list.Loops, id)
+		if x := s.StepInfo(id, nil); x.StoreEvery != 0 {
+			if list.StoredRounds == nil {
+				list.StoredRounds = map[string]uint64{}
+			}
+			list.StoredRounds[id] = x.Done
 		}
 	}
 }

@@ -39,6 +39,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	}
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
+	x.d.adviseStoreEvery(c)
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil
 	}
