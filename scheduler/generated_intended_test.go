@@ -15,7 +15,7 @@ type intendedDifference struct {
 }
 
 // newFeatures has the actions and features that the last release lacks.
-var newFeatures = []string{"files of a round", "paused restore", "store now and then"}
+var newFeatures = []string{"files of a round", "paused restore", "run rounds", "store now and then"}
 
 // intendedDifferences becomes empty with each release. Let each row match as little as possible.
 var intendedDifferences = []intendedDifference{

@@ -38,8 +38,6 @@ var setbacks = []behaviour{
 	{"failure", 6, always, (*attempt).failInputs},
 	{"permanent failure", 14, always, func(a *attempt) { a.Status, a.Cause = Permanent, "compile: x" }},
 	{"unfit worker", 12, always, func(a *attempt) { a.Status, a.Cause = oneOf(a.history, "fault", Unfit, Disturbed), "sick" }},
-	{"lost draft", 12, (*attempt).hasDraft, func(a *attempt) { a.Status, a.Cause = DraftLost, "killed" }},
-	{"outdated draft", 12, (*attempt).hasDraft, func(a *attempt) { a.Draft++ }},
 	{"snooze", 6, (*attempt).isHandler, func(a *attempt) { a.Status, a.Wait = Snoozed, a.duration("snooze") }},
 	{"wait for a change", 8, (*attempt).canWait, (*attempt).block},
 	{"further import", 10, (*attempt).canImport, func(a *attempt) {
@@ -181,6 +179,9 @@ func (a *attempt) run() {
 		unstarted := 1 + a.roll("unstarted", a.inputs-1)
 		a.inputs -= unstarted
 		a.Yield = &Yield{Unstarted: uint32(unstarted)}
+	}
+	if a.losesDraft() {
+		return
 	}
 	for _, b := range setbacks {
 		if b.suits(a) && a.uses(b.name, b.odds) {

@@ -27,6 +27,11 @@ const (
 
 // runRounds lets the tasks of loops succeed for a while, so that other actions meet open stretches.
 func (h *history) runRounds() (reported bool) {
+	isRunning := func(x *StepInfo) bool { return x.State == Running }
+	if !slices.ContainsFunc(h.s.Loops(nil), isRunning) {
+		h.upgrade()
+		h.runLoop(oneOf(h, "which", h.loopID(), h.freshID()))
+	}
 	for i := range 2 + h.roll("reports", 14) {
 		running := slices.DeleteFunc(h.running(), func(t *TaskRecord) bool { return h.s.DraftOf(t).Cell == nil })
 		if len(running) == 0 {
@@ -46,6 +51,19 @@ func (h *history) runRounds() (reported bool) {
 }
 
 func (a *attempt) hasDraft() bool { return a.Stretch != 0 }
+
+// losesDraft can spoil the draft of an attempt. The farm refuses such a report, so this is no setback.
+func (a *attempt) losesDraft() bool {
+	switch {
+	case a.hasDraft() && a.happens("lost draft", 12):
+		a.Status, a.Cause = DraftLost, "killed"
+	case a.hasDraft() && a.happens("outdated draft", 12):
+		a.Draft++
+	default:
+		return false
+	}
+	return true
+}
 
 // storeMark names the variable that each member sets in the store of a stretch.
 func storeMark(stretch uint64) string { return fmt.Sprint("v/stretch", stretch) }

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -152,6 +153,25 @@ func TestEventsThatEndAStretch(t *testing.T) {
 			s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
 			s.wantRounds(x.state, 5)
 		})
+	}
+}
+
+func TestFilesEndAStretch(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, "", &RaiseLevel{storedStretches})
+	has := append(slices.Clone(runsEverything), "level:10", "level:9")
+	slices.Sort(has)
+	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 2, Slots: 9, Has: has})
+	s.want(OK, "", uploadOf("frame"))
+	s.want(OK, "", &OpenStep{ID: "l", Group: []string{"plate"}, Rounds: 9, StoreEvery: second, Task: methodCall("", "", "A.Pay", "v1")})
+	for _, c := range []Complete{{}, {}, {Files: ManifestOf("frame")}, {}} { // the last one stores
+		task := s.state.Head("plate")
+		d := s.state.DraftOf(task)
+		c.Status, c.Stretch, c.Draft = Success, d.Stretch, d.Count
+		s.report(task.ID, c)
+	}
+	if x := s.state.StepInfo("l", nil); x.Done != 3 || x.RunningRound != 4 {
+		t.Errorf("the loop is %+v, want three stored rounds", x)
 	}
 }
 

@@ -197,7 +197,8 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	default:
 		t.Failures++
 		t.addFailure(decodeFailure(c.Cause), c.Cause)
-		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
+		hasRetry := t.Failures <= t.Retries && s.stretchOf(t) == nil // a stretch repeats as a whole
+		if c.Status == Failure && hasRetry && !t.Cancelling {
 			t.inputsDone = 0
 			t.keepOutcome(c.Outcome, s.Level)
 			s.retryAfterBackoff(t)
