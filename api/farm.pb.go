@@ -345,7 +345,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209, 0}
+	return file_farm_proto_rawDescGZIP(), []int{210, 0}
 }
 
 type Calls struct {
@@ -7392,6 +7392,7 @@ type Task struct {
 	Error       *TaskError             `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
 	Heard       bool                   `protobuf:"varint,105,opt,name=heard,proto3" json:"heard,omitempty"`                                // the task has failed or is cancelled, and its client may know that
 	FinalAnswer bool                   `protobuf:"varint,106,opt,name=final_answer,json=finalAnswer,proto3" json:"final_answer,omitempty"` // with heard: ChangeTasks does not retry the task
+	Cautions    *Cautions              `protobuf:"bytes,60,opt,name=cautions,proto3" json:"cautions,omitempty"`                            // set for each failed or cancelled task in a list or in the reply to GetTask, from release 0.10
 	Submitted   int64                  `protobuf:"varint,14,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	Started     int64                  `protobuf:"varint,15,opt,name=started,proto3" json:"started,omitempty"`
 	Finished    int64                  `protobuf:"varint,16,opt,name=finished,proto3" json:"finished,omitempty"`
@@ -7612,6 +7613,13 @@ func (x *Task) GetFinalAnswer() bool {
 		return x.FinalAnswer
 	}
 	return false
+}
+
+func (x *Task) GetCautions() *Cautions {
+	if x != nil {
+		return x.Cautions
+	}
+	return nil
 }
 
 func (x *Task) GetSubmitted() int64 {
@@ -9372,8 +9380,11 @@ type Overview struct {
 	Unheard        *FailureGroup   `protobuf:"bytes,105,opt,name=unheard,proto3" json:"unheard,omitempty"`
 	Unconfirmed    *FailureGroup   `protobuf:"bytes,106,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`                               // the calls and requests in this state of SearchTasks, if there are any
 	Awaited        *FailureGroup   `protobuf:"bytes,980,opt,name=awaited,proto3" json:"awaited,omitempty"`                                       // the other tasks in that state, if there are any
-	Unreported     *FailureGroup   `protobuf:"bytes,981,opt,name=unreported,proto3" json:"unreported,omitempty"`                                 // the unheard tasks for which a client may have waited without saying so, if there are any
-	OfDetachedJobs *FailureGroup   `protobuf:"bytes,982,opt,name=of_detached_jobs,json=ofDetachedJobs,proto3" json:"of_detached_jobs,omitempty"` // the unheard tasks of jobs, if there are any; unreported leaves them out
+	Unreported     *FailureGroup   `protobuf:"bytes,981,opt,name=unreported,proto3" json:"unreported,omitempty"`                                 // only release 0.9 sets it
+	OfDetachedJobs *FailureGroup   `protobuf:"bytes,982,opt,name=of_detached_jobs,json=ofDetachedJobs,proto3" json:"of_detached_jobs,omitempty"` // only release 0.9 sets it
+	FailedJob      string          `protobuf:"bytes,60,opt,name=failed_job,json=failedJob,proto3" json:"failed_job,omitempty"`                   // the job of the first example in failures that has one
+	FailedInJob    uint64          `protobuf:"varint,61,opt,name=failed_in_job,json=failedInJob,proto3" json:"failed_in_job,omitempty"`          // the failed tasks of that job
+	Answers        uint64          `protobuf:"varint,62,opt,name=answers,proto3" json:"answers,omitempty"`                                       // failed tasks that are answers, which tasks leaves out
 	Owed           *FailureGroup   `protobuf:"bytes,983,opt,name=owed,proto3" json:"owed,omitempty"`                                             // the cancelled replies for which objects still wait, if there are any; from feature level 9
 	Waiting        []*WaitingGroup `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	Indexing       bool            `protobuf:"varint,8,opt,name=indexing,proto3" json:"indexing,omitempty"`                                // as in TaskList
@@ -9489,6 +9500,27 @@ func (x *Overview) GetOfDetachedJobs() *FailureGroup {
 		return x.OfDetachedJobs
 	}
 	return nil
+}
+
+func (x *Overview) GetFailedJob() string {
+	if x != nil {
+		return x.FailedJob
+	}
+	return ""
+}
+
+func (x *Overview) GetFailedInJob() uint64 {
+	if x != nil {
+		return x.FailedInJob
+	}
+	return 0
+}
+
+func (x *Overview) GetAnswers() uint64 {
+	if x != nil {
+		return x.Answers
+	}
+	return 0
 }
 
 func (x *Overview) GetOwed() *FailureGroup {
@@ -9766,7 +9798,7 @@ type WaitingGroup struct {
 	Oldest        int64                  `protobuf:"varint,5,opt,name=oldest,proto3" json:"oldest,omitempty"`    // submission of that task
 	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`      // the tasks do not start until somebody acts
 	Blocked       bool                   `protobuf:"varint,10,opt,name=blocked,proto3" json:"blocked,omitempty"` // the tasks wait for the condition of farm.Wait
-	Timers        uint64                 `protobuf:"varint,980,opt,name=timers,proto3" json:"timers,omitempty"`  // those of the tasks that are timers of objects, or their replies
+	Timers        uint64                 `protobuf:"varint,980,opt,name=timers,proto3" json:"timers,omitempty"`  // only release 0.9 sets it
 	Held          bool                   `protobuf:"varint,1202,opt,name=held,proto3" json:"held,omitempty"`     // the tasks belong to held jobs
 	Cause         string                 `protobuf:"bytes,1691,opt,name=cause,proto3" json:"cause,omitempty"`    // code of the reason for the oldest task
 	unknownFields protoimpl.UnknownFields
@@ -12457,6 +12489,59 @@ func (x *QueueRetention) GetFailed() int64 {
 	return 0
 }
 
+// Cautions are the facts that speak against the retry of a task.
+type Cautions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Codes         []string               `protobuf:"bytes,1,rep,name=codes,proto3" json:"codes,omitempty"`     // see package internal/work/caution
+	Refusal       string                 `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"` // with the code "refused": the reason
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cautions) Reset() {
+	*x = Cautions{}
+	mi := &file_farm_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cautions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cautions) ProtoMessage() {}
+
+func (x *Cautions) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
+func (*Cautions) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *Cautions) GetCodes() []string {
+	if x != nil {
+		return x.Codes
+	}
+	return nil
+}
+
+func (x *Cautions) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
 // Problem is a reason why work fails, has stopped or is about to stop.
 type Problem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12472,7 +12557,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12569,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12582,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Problem) GetKind() string {
@@ -12554,7 +12639,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12566,7 +12651,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12579,7 +12664,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -12620,7 +12705,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12632,7 +12717,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12645,7 +12730,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -12664,7 +12749,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12676,7 +12761,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12689,7 +12774,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 type NodeInfo struct {
@@ -12736,7 +12821,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12748,7 +12833,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12761,7 +12846,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -13002,7 +13087,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13014,7 +13099,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13027,7 +13112,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -13079,7 +13164,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13091,7 +13176,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13104,7 +13189,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -13157,7 +13242,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13169,7 +13254,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13182,7 +13267,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 type FenceRequest struct {
@@ -13194,7 +13279,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13206,7 +13291,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13219,7 +13304,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -13238,7 +13323,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13250,7 +13335,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13263,7 +13348,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -13281,7 +13366,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13293,7 +13378,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13306,7 +13391,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 type TidyReply struct {
@@ -13317,7 +13402,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13329,7 +13414,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13342,7 +13427,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -13357,7 +13442,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13369,7 +13454,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13382,7 +13467,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -13427,7 +13512,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13439,7 +13524,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13452,7 +13537,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -13588,7 +13673,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13600,7 +13685,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13613,7 +13698,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SetAside) GetWork() string {
@@ -13662,7 +13747,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13674,7 +13759,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13687,7 +13772,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -13726,7 +13811,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13738,7 +13823,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13751,7 +13836,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -13838,7 +13923,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13850,7 +13935,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13863,7 +13948,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Output) GetTask() string {
@@ -13914,7 +13999,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13926,7 +14011,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13939,7 +14024,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Progress) GetTask() string {
@@ -14000,7 +14085,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14012,7 +14097,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14025,7 +14110,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -14141,7 +14226,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14153,7 +14238,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14166,7 +14251,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14254,7 +14339,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14266,7 +14351,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14279,7 +14364,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14336,7 +14421,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14348,7 +14433,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14361,7 +14446,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14397,7 +14482,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14409,7 +14494,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14422,7 +14507,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14455,7 +14540,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14467,7 +14552,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14480,7 +14565,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14521,7 +14606,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14533,7 +14618,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14546,7 +14631,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14680,7 +14765,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14692,7 +14777,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14705,7 +14790,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14740,7 +14825,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14752,7 +14837,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14765,7 +14850,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14790,7 +14875,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14802,7 +14887,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14815,7 +14900,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 type Location struct {
@@ -14831,7 +14916,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14843,7 +14928,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14856,7 +14941,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Location) GetCluster() string {
@@ -14904,7 +14989,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14916,7 +15001,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14929,7 +15014,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Piece) GetData() []byte {
@@ -14953,7 +15038,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14965,7 +15050,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14978,7 +15063,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15047,7 +15132,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15059,7 +15144,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15072,7 +15157,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Complete) GetTask() string {
@@ -15300,7 +15385,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15312,7 +15397,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15325,7 +15410,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15382,7 +15467,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15394,7 +15479,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15407,7 +15492,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Item) GetKey() string {
@@ -15449,7 +15534,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15461,7 +15546,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15474,7 +15559,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15508,7 +15593,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15520,7 +15605,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15533,7 +15618,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15582,7 +15667,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15594,7 +15679,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15607,7 +15692,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Executable) GetArch() string {
@@ -15635,7 +15720,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15647,7 +15732,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15660,7 +15745,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15695,7 +15780,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15707,7 +15792,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15720,7 +15805,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15756,7 +15841,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15768,7 +15853,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15781,7 +15866,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15822,7 +15907,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15834,7 +15919,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15847,7 +15932,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -15875,7 +15960,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15887,7 +15972,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15900,7 +15985,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -15936,7 +16021,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15948,7 +16033,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15961,7 +16046,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16002,7 +16087,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16014,7 +16099,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16027,7 +16112,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16059,7 +16144,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16071,7 +16156,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16084,7 +16169,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16277,7 +16362,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16289,7 +16374,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16302,7 +16387,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16400,7 +16485,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16412,7 +16497,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16425,7 +16510,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Assign) GetTask() string {
@@ -16818,7 +16903,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16830,7 +16915,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16843,7 +16928,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -16910,7 +16995,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16922,7 +17007,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16935,7 +17020,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *Dependency) GetTask() string {
@@ -16992,7 +17077,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17004,7 +17089,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17017,7 +17102,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17052,7 +17137,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17064,7 +17149,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17077,7 +17162,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17106,7 +17191,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17118,7 +17203,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17131,7 +17216,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17162,7 +17247,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17174,7 +17259,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17187,7 +17272,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17227,7 +17312,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17239,7 +17324,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17252,7 +17337,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17301,7 +17386,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17313,7 +17398,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17326,7 +17411,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17355,7 +17440,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17367,7 +17452,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17380,7 +17465,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -17416,7 +17501,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17428,7 +17513,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17441,7 +17526,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17478,7 +17563,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17490,7 +17575,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17503,7 +17588,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17550,7 +17635,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17562,7 +17647,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17575,7 +17660,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *Commit) GetId() string {
@@ -17618,7 +17703,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17630,7 +17715,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17643,7 +17728,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17694,7 +17779,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17706,7 +17791,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17719,7 +17804,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17761,7 +17846,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17773,7 +17858,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17786,7 +17871,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17814,7 +17899,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17826,7 +17911,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17839,7 +17924,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -17872,7 +17957,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17884,7 +17969,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17897,7 +17982,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -17956,7 +18041,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17968,7 +18053,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17981,7 +18066,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18035,7 +18120,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18047,7 +18132,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18060,7 +18145,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 type RemoveRequest struct {
@@ -18072,7 +18157,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18084,7 +18169,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18097,7 +18182,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18118,7 +18203,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18130,7 +18215,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18143,7 +18228,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18175,7 +18260,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18187,7 +18272,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18200,7 +18285,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 type TrustReply struct {
@@ -18212,7 +18297,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18224,7 +18309,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18237,7 +18322,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18261,7 +18346,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18273,7 +18358,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18286,7 +18371,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Security) GetMode() string {
@@ -18339,7 +18424,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18351,7 +18436,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18364,7 +18449,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Token) GetId() string {
@@ -18470,7 +18555,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18482,7 +18567,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18495,7 +18580,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18529,7 +18614,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18541,7 +18626,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18554,7 +18639,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18573,7 +18658,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18585,7 +18670,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18598,7 +18683,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18617,7 +18702,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18629,7 +18714,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18642,7 +18727,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18664,7 +18749,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18676,7 +18761,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18689,7 +18774,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18716,7 +18801,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18728,7 +18813,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18741,7 +18826,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18761,7 +18846,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18773,7 +18858,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18786,7 +18871,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18805,7 +18890,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18817,7 +18902,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18830,7 +18915,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -18854,7 +18939,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18866,7 +18951,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18879,7 +18964,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -18934,7 +19019,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18946,7 +19031,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18959,7 +19044,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -18978,7 +19063,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18990,7 +19075,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19003,7 +19088,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19016,7 +19101,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19028,7 +19113,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19041,7 +19126,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19063,7 +19148,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19075,7 +19160,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19088,7 +19173,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19121,7 +19206,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19133,7 +19218,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19146,7 +19231,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19159,7 +19244,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19171,7 +19256,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19184,7 +19269,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19212,7 +19297,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19224,7 +19309,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19237,7 +19322,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19307,7 +19392,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19319,7 +19404,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19332,7 +19417,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -19360,7 +19445,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19372,7 +19457,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19385,7 +19470,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *GetStep) GetId() string {
@@ -19424,7 +19509,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19436,7 +19521,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19449,7 +19534,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -19513,7 +19598,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19525,7 +19610,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19538,7 +19623,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -19629,7 +19714,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19641,7 +19726,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19654,7 +19739,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -19697,7 +19782,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19709,7 +19794,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19722,7 +19807,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -19755,7 +19840,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19767,7 +19852,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19780,7 +19865,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 // Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
@@ -19836,7 +19921,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19848,7 +19933,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19861,7 +19946,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Step) GetId() string {
@@ -20146,7 +20231,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20158,7 +20243,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20171,7 +20256,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -20774,7 +20859,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xc8\x13\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf7\x13\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -20794,7 +20879,8 @@ const file_farm_proto_rawDesc = "" +
 	"stderr_cut\x18\f \x01(\bR\tstderrCut\x12(\n" +
 	"\x05error\x18\r \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x14\n" +
 	"\x05heard\x18i \x01(\bR\x05heard\x12!\n" +
-	"\ffinal_answer\x18j \x01(\bR\vfinalAnswer\x12\x1c\n" +
+	"\ffinal_answer\x18j \x01(\bR\vfinalAnswer\x12-\n" +
+	"\bcautions\x18< \x01(\v2\x11.farm.v1.CautionsR\bcautions\x12\x1c\n" +
 	"\tsubmitted\x18\x0e \x01(\x03R\tsubmitted\x12\x18\n" +
 	"\astarted\x18\x0f \x01(\x03R\astarted\x12\x1a\n" +
 	"\bfinished\x18\x10 \x01(\x03R\bfinished\x12\x16\n" +
@@ -20992,7 +21078,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x12\n" +
 	"\x04mean\x18\x05 \x01(\x03R\x04mean\x12\x18\n" +
 	"\alongest\x18\x06 \x01(\x03R\alongest\"\r\n" +
-	"\vGetOverview\"\xbb\x06\n" +
+	"\vGetOverview\"\x98\a\n" +
 	"\bOverview\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x03R\x05start\x12\x1a\n" +
@@ -21006,7 +21092,11 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"unreported\x18\xd5\a \x01(\v2\x15.farm.v1.FailureGroupR\n" +
 	"unreported\x12@\n" +
-	"\x10of_detached_jobs\x18\xd6\a \x01(\v2\x15.farm.v1.FailureGroupR\x0eofDetachedJobs\x12*\n" +
+	"\x10of_detached_jobs\x18\xd6\a \x01(\v2\x15.farm.v1.FailureGroupR\x0eofDetachedJobs\x12\x1d\n" +
+	"\n" +
+	"failed_job\x18< \x01(\tR\tfailedJob\x12\"\n" +
+	"\rfailed_in_job\x18= \x01(\x04R\vfailedInJob\x12\x18\n" +
+	"\aanswers\x18> \x01(\x04R\aanswers\x12*\n" +
 	"\x04owed\x18\xd7\a \x01(\v2\x15.farm.v1.FailureGroupR\x04owed\x12/\n" +
 	"\awaiting\x18\a \x03(\v2\x15.farm.v1.WaitingGroupR\awaiting\x12\x1a\n" +
 	"\bindexing\x18\b \x01(\bR\bindexing\x12%\n" +
@@ -21313,7 +21403,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06queues\x18\x04 \x03(\v2\x17.farm.v1.QueueRetentionR\x06queues\">\n" +
 	"\x0eQueueRetention\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\x03R\x06failed\"\x93\x01\n" +
+	"\x06failed\x18\x02 \x01(\x03R\x06failed\":\n" +
+	"\bCautions\x12\x14\n" +
+	"\x05codes\x18\x01 \x03(\tR\x05codes\x12\x18\n" +
+	"\arefusal\x18\x02 \x01(\tR\arefusal\"\x93\x01\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -22082,7 +22175,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 229)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -22209,115 +22302,116 @@ var file_farm_proto_goTypes = []any{
 	(*Status)(nil),            // 122: farm.v1.Status
 	(*Retention)(nil),         // 123: farm.v1.Retention
 	(*QueueRetention)(nil),    // 124: farm.v1.QueueRetention
-	(*Problem)(nil),           // 125: farm.v1.Problem
-	(*LimitUsage)(nil),        // 126: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 127: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 128: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 129: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 130: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 131: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 132: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 133: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 134: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 135: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 136: farm.v1.TidyReply
-	(*Mark)(nil),              // 137: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 138: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 139: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 140: farm.v1.WatchRequest
-	(*Event)(nil),             // 141: farm.v1.Event
-	(*Output)(nil),            // 142: farm.v1.Output
-	(*Progress)(nil),          // 143: farm.v1.Progress
-	(*FromWorker)(nil),        // 144: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 145: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 146: farm.v1.CheckpointReply
-	(*Use)(nil),               // 147: farm.v1.Use
-	(*SlotShortage)(nil),      // 148: farm.v1.SlotShortage
-	(*Slots)(nil),             // 149: farm.v1.Slots
-	(*Hello)(nil),             // 150: farm.v1.Hello
-	(*Resources)(nil),         // 151: farm.v1.Resources
-	(*Usage)(nil),             // 152: farm.v1.Usage
-	(*LocateRequest)(nil),     // 153: farm.v1.LocateRequest
-	(*Location)(nil),          // 154: farm.v1.Location
-	(*Piece)(nil),             // 155: farm.v1.Piece
-	(*AttemptRef)(nil),        // 156: farm.v1.AttemptRef
-	(*Complete)(nil),          // 157: farm.v1.Complete
-	(*Condition)(nil),         // 158: farm.v1.Condition
-	(*Item)(nil),              // 159: farm.v1.Item
-	(*Manifest)(nil),          // 160: farm.v1.Manifest
-	(*Attachments)(nil),       // 161: farm.v1.Attachments
-	(*Executable)(nil),        // 162: farm.v1.Executable
-	(*OfferParts)(nil),        // 163: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 164: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 165: farm.v1.PutParts
-	(*PartsKept)(nil),         // 166: farm.v1.PartsKept
-	(*GetParts)(nil),          // 167: farm.v1.GetParts
-	(*PartsFound)(nil),        // 168: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 169: farm.v1.ToWorker
-	(*Instruction)(nil),       // 170: farm.v1.Instruction
-	(*Welcome)(nil),           // 171: farm.v1.Welcome
-	(*Assign)(nil),            // 172: farm.v1.Assign
-	(*StepPlace)(nil),         // 173: farm.v1.StepPlace
-	(*Dependency)(nil),        // 174: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 175: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 176: farm.v1.TimerChange
-	(*Misfit)(nil),            // 177: farm.v1.Misfit
-	(*Load)(nil),              // 178: farm.v1.Load
-	(*Shared)(nil),            // 179: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 180: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 181: farm.v1.Stamp
-	(*Access)(nil),            // 182: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 183: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 184: farm.v1.Commit
-	(*ReadVariables)(nil),     // 185: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 186: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 187: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 188: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 189: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 190: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 191: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 192: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 193: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 194: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 195: farm.v1.TrustReply
-	(*Security)(nil),          // 196: farm.v1.Security
-	(*Token)(nil),             // 197: farm.v1.Token
-	(*CreateToken)(nil),       // 198: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 199: farm.v1.ListTokens
-	(*TokenList)(nil),         // 200: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 201: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 202: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 203: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 204: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 205: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 206: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 207: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 208: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 209: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 210: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 211: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 212: farm.v1.BackupData
-	(*OpenStep)(nil),          // 213: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 214: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 215: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 216: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 217: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 218: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 219: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 220: farm.v1.ListLoops
-	(*Step)(nil),              // 221: farm.v1.Step
-	(*LoopList)(nil),          // 222: farm.v1.LoopList
-	nil,                       // 223: farm.v1.Work.ArgsEntry
-	nil,                       // 224: farm.v1.Work.FilesEntry
-	nil,                       // 225: farm.v1.Submit.ResourcesEntry
-	nil,                       // 226: farm.v1.JobSpec.FilesEntry
-	nil,                       // 227: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 228: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 229: farm.v1.Overview.TasksEntry
-	nil,                       // 230: farm.v1.TaskWork.FilesEntry
-	nil,                       // 231: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 232: farm.v1.Resources.CountedEntry
-	nil,                       // 233: farm.v1.Step.ObstaclesEntry
+	(*Cautions)(nil),          // 125: farm.v1.Cautions
+	(*Problem)(nil),           // 126: farm.v1.Problem
+	(*LimitUsage)(nil),        // 127: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 128: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 129: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 130: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 131: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 132: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 133: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 134: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 135: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 136: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 137: farm.v1.TidyReply
+	(*Mark)(nil),              // 138: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 139: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 140: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 141: farm.v1.WatchRequest
+	(*Event)(nil),             // 142: farm.v1.Event
+	(*Output)(nil),            // 143: farm.v1.Output
+	(*Progress)(nil),          // 144: farm.v1.Progress
+	(*FromWorker)(nil),        // 145: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 146: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 147: farm.v1.CheckpointReply
+	(*Use)(nil),               // 148: farm.v1.Use
+	(*SlotShortage)(nil),      // 149: farm.v1.SlotShortage
+	(*Slots)(nil),             // 150: farm.v1.Slots
+	(*Hello)(nil),             // 151: farm.v1.Hello
+	(*Resources)(nil),         // 152: farm.v1.Resources
+	(*Usage)(nil),             // 153: farm.v1.Usage
+	(*LocateRequest)(nil),     // 154: farm.v1.LocateRequest
+	(*Location)(nil),          // 155: farm.v1.Location
+	(*Piece)(nil),             // 156: farm.v1.Piece
+	(*AttemptRef)(nil),        // 157: farm.v1.AttemptRef
+	(*Complete)(nil),          // 158: farm.v1.Complete
+	(*Condition)(nil),         // 159: farm.v1.Condition
+	(*Item)(nil),              // 160: farm.v1.Item
+	(*Manifest)(nil),          // 161: farm.v1.Manifest
+	(*Attachments)(nil),       // 162: farm.v1.Attachments
+	(*Executable)(nil),        // 163: farm.v1.Executable
+	(*OfferParts)(nil),        // 164: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 165: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 166: farm.v1.PutParts
+	(*PartsKept)(nil),         // 167: farm.v1.PartsKept
+	(*GetParts)(nil),          // 168: farm.v1.GetParts
+	(*PartsFound)(nil),        // 169: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 170: farm.v1.ToWorker
+	(*Instruction)(nil),       // 171: farm.v1.Instruction
+	(*Welcome)(nil),           // 172: farm.v1.Welcome
+	(*Assign)(nil),            // 173: farm.v1.Assign
+	(*StepPlace)(nil),         // 174: farm.v1.StepPlace
+	(*Dependency)(nil),        // 175: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 176: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 177: farm.v1.TimerChange
+	(*Misfit)(nil),            // 178: farm.v1.Misfit
+	(*Load)(nil),              // 179: farm.v1.Load
+	(*Shared)(nil),            // 180: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 181: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 182: farm.v1.Stamp
+	(*Access)(nil),            // 183: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 184: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 185: farm.v1.Commit
+	(*ReadVariables)(nil),     // 186: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 187: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 188: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 189: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 190: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 191: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 192: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 193: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 194: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 195: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 196: farm.v1.TrustReply
+	(*Security)(nil),          // 197: farm.v1.Security
+	(*Token)(nil),             // 198: farm.v1.Token
+	(*CreateToken)(nil),       // 199: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 200: farm.v1.ListTokens
+	(*TokenList)(nil),         // 201: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 202: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 203: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 204: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 205: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 206: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 207: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 208: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 209: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 210: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 211: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 212: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 213: farm.v1.BackupData
+	(*OpenStep)(nil),          // 214: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 215: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 216: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 217: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 218: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 219: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 220: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 221: farm.v1.ListLoops
+	(*Step)(nil),              // 222: farm.v1.Step
+	(*LoopList)(nil),          // 223: farm.v1.LoopList
+	nil,                       // 224: farm.v1.Work.ArgsEntry
+	nil,                       // 225: farm.v1.Work.FilesEntry
+	nil,                       // 226: farm.v1.Submit.ResourcesEntry
+	nil,                       // 227: farm.v1.JobSpec.FilesEntry
+	nil,                       // 228: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 229: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 230: farm.v1.Overview.TasksEntry
+	nil,                       // 231: farm.v1.TaskWork.FilesEntry
+	nil,                       // 232: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 233: farm.v1.Resources.CountedEntry
+	nil,                       // 234: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -22338,10 +22432,10 @@ var file_farm_proto_depIdxs = []int32{
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	213, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	214, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	215, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	220, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	214, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	215, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	216, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	221, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -22352,8 +22446,8 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	185, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	184, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	186, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	185, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -22383,18 +22477,18 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	198, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	199, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	201, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	203, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	202, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	204, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	207, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	208, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	209, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	210, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	127, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	128, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	199, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	200, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	202, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	204, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	203, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	205, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	208, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	209, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	210, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	211, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	128, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	129, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
 	76,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
 	84,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
@@ -22405,10 +22499,10 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	221, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	222, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	222, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	223, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	186, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	187, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	109, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	110, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -22423,23 +22517,23 @@ var file_farm_proto_depIdxs = []int32{
 	20,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	25,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	138, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	139, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	196, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	200, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	205, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	197, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	201, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	206, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	223, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	224, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	224, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	225, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	225, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	161, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	226, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	162, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -22457,232 +22551,233 @@ var file_farm_proto_depIdxs = []int32{
 	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	160, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	159, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	161, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	160, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	226, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	161, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	227, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	227, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	162, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	228, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
 	78,  // 147: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	81,  // 148: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	81,  // 149: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	160, // 150: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	160, // 151: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	143, // 152: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	77,  // 153: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	13,  // 154: farm.v1.Task.options:type_name -> farm.v1.Submit
-	160, // 155: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	228, // 156: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	11,  // 157: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	12,  // 158: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	80,  // 159: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	78,  // 160: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	152, // 161: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	78,  // 162: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	81,  // 163: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	81,  // 164: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	160, // 165: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	12,  // 166: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	80,  // 167: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	78,  // 168: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	83,  // 169: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	78,  // 170: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	76,  // 171: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	85,  // 172: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	46,  // 173: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	76,  // 174: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	76,  // 175: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	76,  // 176: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	76,  // 177: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	91,  // 178: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	229, // 179: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	94,  // 180: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	95,  // 181: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	95,  // 182: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	95,  // 183: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	95,  // 184: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	95,  // 185: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
-	95,  // 186: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
-	95,  // 187: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	96,  // 188: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	95,  // 189: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	118, // 190: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	99,  // 191: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	152, // 192: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	10,  // 193: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	230, // 194: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	161, // 195: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	104, // 196: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	105, // 197: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	160, // 198: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	109, // 199: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	114, // 200: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	115, // 201: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	159, // 202: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	111, // 203: farm.v1.History.versions:type_name -> farm.v1.Version
-	76,  // 204: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	231, // 205: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	61,  // 206: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	70,  // 207: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	119, // 208: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	118, // 209: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	117, // 210: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	116, // 211: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	129, // 212: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	138, // 213: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	39,  // 214: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	196, // 215: farm.v1.Status.security:type_name -> farm.v1.Security
-	125, // 216: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	123, // 217: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	124, // 218: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	137, // 219: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	188, // 220: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	126, // 221: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	130, // 222: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	151, // 223: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	151, // 224: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	139, // 225: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	142, // 226: farm.v1.Event.output:type_name -> farm.v1.Output
-	143, // 227: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	76,  // 228: farm.v1.Event.task:type_name -> farm.v1.Task
-	150, // 229: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	157, // 230: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	156, // 231: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	156, // 232: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	142, // 233: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	143, // 234: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	149, // 235: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	145, // 236: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	147, // 237: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	160, // 238: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 239: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	160, // 240: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	148, // 241: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	156, // 242: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	156, // 243: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	151, // 244: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	232, // 245: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 246: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	159, // 247: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 248: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 249: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	176, // 250: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	177, // 251: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	182, // 252: farm.v1.Complete.access:type_name -> farm.v1.Access
-	158, // 253: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	160, // 254: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	152, // 255: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	160, // 256: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	160, // 257: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	162, // 258: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	160, // 259: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	160, // 260: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	160, // 261: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	160, // 262: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	160, // 263: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 264: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 265: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 266: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	170, // 267: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	171, // 268: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	172, // 269: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	156, // 270: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	156, // 271: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	156, // 272: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	156, // 273: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	146, // 274: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	171, // 275: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	61,  // 276: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	178, // 277: farm.v1.Assign.load:type_name -> farm.v1.Load
-	179, // 278: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	160, // 279: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	174, // 280: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	175, // 281: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	151, // 282: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	161, // 283: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	173, // 284: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	160, // 285: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	159, // 286: farm.v1.Load.items:type_name -> farm.v1.Item
-	180, // 287: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	156, // 288: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	181, // 289: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	159, // 290: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	181, // 291: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	183, // 292: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 293: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	159, // 294: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	182, // 295: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 296: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	181, // 297: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	181, // 298: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	187, // 299: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 300: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 301: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	188, // 302: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	188, // 303: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 304: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	197, // 305: farm.v1.Security.token:type_name -> farm.v1.Token
-	197, // 306: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	197, // 307: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	206, // 308: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 309: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 310: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	216, // 311: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	218, // 312: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	219, // 313: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	160, // 314: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	218, // 315: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	217, // 316: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	233, // 317: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 318: farm.v1.Step.failed:type_name -> farm.v1.Task
-	221, // 319: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 320: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 321: farm.v1.Farm.One:input_type -> farm.v1.Call
-	140, // 322: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	211, // 323: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	144, // 324: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	153, // 325: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	155, // 326: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	163, // 327: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	165, // 328: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	167, // 329: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	131, // 330: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	167, // 331: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	133, // 332: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	135, // 333: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	189, // 334: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	190, // 335: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	192, // 336: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	191, // 337: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	194, // 338: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 339: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 340: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	141, // 341: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	212, // 342: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	169, // 343: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	154, // 344: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	155, // 345: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	164, // 346: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	166, // 347: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	168, // 348: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	132, // 349: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	168, // 350: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	134, // 351: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	136, // 352: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	129, // 353: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	193, // 354: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	193, // 355: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	193, // 356: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	195, // 357: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	339, // [339:358] is the sub-list for method output_type
-	320, // [320:339] is the sub-list for method input_type
-	320, // [320:320] is the sub-list for extension type_name
-	320, // [320:320] is the sub-list for extension extendee
-	0,   // [0:320] is the sub-list for field type_name
+	125, // 148: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	81,  // 149: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	81,  // 150: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	161, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	161, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	144, // 153: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	77,  // 154: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	13,  // 155: farm.v1.Task.options:type_name -> farm.v1.Submit
+	161, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	229, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	11,  // 158: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	12,  // 159: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	80,  // 160: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	78,  // 161: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	153, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	78,  // 163: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	81,  // 164: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	81,  // 165: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	161, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	12,  // 167: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	80,  // 168: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	78,  // 169: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	83,  // 170: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	78,  // 171: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	76,  // 172: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	85,  // 173: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	46,  // 174: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	76,  // 175: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	76,  // 176: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	76,  // 177: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	76,  // 178: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	91,  // 179: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	230, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	94,  // 181: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	95,  // 182: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	95,  // 183: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	95,  // 184: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	95,  // 185: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	95,  // 186: farm.v1.Overview.unreported:type_name -> farm.v1.FailureGroup
+	95,  // 187: farm.v1.Overview.of_detached_jobs:type_name -> farm.v1.FailureGroup
+	95,  // 188: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	96,  // 189: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	95,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	118, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	99,  // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	153, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	231, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	162, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	104, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	105, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	161, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	109, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	114, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	115, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	160, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	111, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
+	76,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	232, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	61,  // 207: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	70,  // 208: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	119, // 209: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	118, // 210: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	117, // 211: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	116, // 212: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	130, // 213: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	139, // 214: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	39,  // 215: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	197, // 216: farm.v1.Status.security:type_name -> farm.v1.Security
+	126, // 217: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	123, // 218: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	124, // 219: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	138, // 220: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	189, // 221: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	127, // 222: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	131, // 223: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	152, // 224: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	152, // 225: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	140, // 226: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	143, // 227: farm.v1.Event.output:type_name -> farm.v1.Output
+	144, // 228: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	76,  // 229: farm.v1.Event.task:type_name -> farm.v1.Task
+	151, // 230: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	158, // 231: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	157, // 232: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	157, // 233: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	143, // 234: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	144, // 235: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	150, // 236: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	146, // 237: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	148, // 238: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	161, // 239: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 240: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	161, // 241: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	149, // 242: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	157, // 243: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	157, // 244: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	152, // 245: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	233, // 246: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 247: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	160, // 248: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 249: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 250: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	177, // 251: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	178, // 252: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	183, // 253: farm.v1.Complete.access:type_name -> farm.v1.Access
+	159, // 254: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	161, // 255: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	153, // 256: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	161, // 257: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	161, // 258: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	163, // 259: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	161, // 260: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	161, // 261: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	161, // 262: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	161, // 263: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	161, // 264: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 265: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 266: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 267: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	171, // 268: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	172, // 269: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	173, // 270: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	157, // 271: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	157, // 272: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	157, // 273: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	157, // 274: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	147, // 275: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	172, // 276: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	61,  // 277: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	179, // 278: farm.v1.Assign.load:type_name -> farm.v1.Load
+	180, // 279: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	161, // 280: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	175, // 281: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	176, // 282: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	152, // 283: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	162, // 284: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	174, // 285: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	161, // 286: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	160, // 287: farm.v1.Load.items:type_name -> farm.v1.Item
+	181, // 288: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	157, // 289: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	182, // 290: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	160, // 291: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	182, // 292: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	184, // 293: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 294: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	160, // 295: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	183, // 296: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 297: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	182, // 298: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	182, // 299: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	188, // 300: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 301: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 302: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	189, // 303: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	189, // 304: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 305: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	198, // 306: farm.v1.Security.token:type_name -> farm.v1.Token
+	198, // 307: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	198, // 308: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	207, // 309: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 310: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 311: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	217, // 312: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	219, // 313: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	220, // 314: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	161, // 315: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	219, // 316: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	218, // 317: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	234, // 318: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 319: farm.v1.Step.failed:type_name -> farm.v1.Task
+	222, // 320: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	5,   // 321: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 322: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 323: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	212, // 324: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 325: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	154, // 326: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	156, // 327: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	164, // 328: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	166, // 329: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	168, // 330: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 331: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	168, // 332: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 333: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 334: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	190, // 335: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	191, // 336: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	193, // 337: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	192, // 338: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	195, // 339: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 340: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 341: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 342: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	213, // 343: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	170, // 344: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	155, // 345: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	156, // 346: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	165, // 347: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	167, // 348: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	169, // 349: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 350: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	169, // 351: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 352: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 353: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 354: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	194, // 355: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	194, // 356: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	194, // 357: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	196, // 358: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	340, // [340:359] is the sub-list for method output_type
+	321, // [321:340] is the sub-list for method input_type
+	321, // [321:321] is the sub-list for extension type_name
+	321, // [321:321] is the sub-list for extension extendee
+	0,   // [0:321] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -22804,13 +22899,13 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[57].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[111].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[136].OneofWrappers = []any{
+	file_farm_proto_msgTypes[137].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[165].OneofWrappers = []any{
+	file_farm_proto_msgTypes[166].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -22823,14 +22918,14 @@ func file_farm_proto_init() {
 		(*Instruction_Pace)(nil),
 		(*Instruction_EndRead)(nil),
 	}
-	file_farm_proto_msgTypes[184].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[185].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   229,
+			NumMessages:   230,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

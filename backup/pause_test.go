@@ -67,7 +67,7 @@ func TestPausedRestore(t *testing.T) {
 // wantPause checks that the pause is the only problem of work, and the reason why a task waits.
 func wantPause(ctx context.Context, t *testing.T, c *tasks.Client, task string) {
 	t.Helper()
-	const command = `"farm restore --unpause"`
+	const command = "farm restore --unpause"
 	status, err := c.Status(ctx)
 	must(t, err)
 	var stuck []tasks.Problem

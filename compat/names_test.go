@@ -39,6 +39,7 @@ var needed = map[string][]string{
 		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
 	},
 	"the leader names --store-every to a loop that mostly stores": {"scheduler.State.LoopWithoutStretches"},
+	"nodes derive the cautions of a task when it is read":         {"scheduler.State.Cautions", "replica/apiconv.Cautions"},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

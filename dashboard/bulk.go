@@ -27,12 +27,13 @@ const (
 type bulkVerb struct {
 	Label, Past, Effect string
 	states              []tasks.State // the first one is the default
+	sparesCautions      bool
 	apply               func(*tasks.Client, context.Context, tasks.Filter) iter.Seq2[string, error]
 }
 
 var bulkVerbs = []bulkVerb{
 	{Label: "Retry", Past: "retried", Effect: "They run again, with all their retries.",
-		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, apply: (*tasks.Client).RetryAll},
+		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, sparesCautions: true, apply: (*tasks.Client).RetryAll},
 	{Label: "Cancel", Past: "cancelled", Effect: "You can retry them later.",
 		states: []tasks.State{tasks.Queued, tasks.Running}, apply: (*tasks.Client).CancelAll},
 	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good.",
@@ -72,6 +73,7 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	}
 	for _, r.Verb = range bulkVerbs {
 		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
+			r.filter.WithoutCautions = r.Verb.sparesCautions
 			return r, nil
 		}
 	}
@@ -92,6 +94,9 @@ func (r *bulkRequest) freeze(now time.Time) {
 func (r *bulkRequest) at(page string) string { return address(r.Form.At(page), "verb", r.Verb.name()) }
 
 func (r *bulkRequest) command() string {
+	if r.filter.WithoutCautions { // each task that is not unheard has a caution
+		return command("task "+r.Verb.name(), append(r.Form.flags(), "--without-cautions")...)
+	}
 	return command("task "+r.Verb.name(), r.Form.With("state", r.filter.State).flags()...)
 }
 

@@ -53,11 +53,14 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 }
 
 func TestChangesOfFailedTasksSpareAnswers(t *testing.T) {
-	for _, verb := range []string{"retry", "remove"} {
+	for verb, flags := range map[string]string{"retry": "--state failed --without-cautions", "remove": "--state unheard"} {
 		v := &visit{&login{account: emptyAccount(t)}, url.Values{"verb": {verb}, "state": {"failed"}, "queue": {"mail"}}}
 		r, err := v.bulkRequest(time.Now())
-		if want := "farm task " + verb + " --queue mail --state unheard"; err != nil || r.command() != want {
+		if want := "farm task " + verb + " --queue mail " + flags; err != nil || r.command() != want {
 			t.Errorf("got %q and %v, want %q", r.command(), err, want)
+		}
+		if r.filter.State != tasks.Unheard || r.filter.WithoutCautions != (verb == "retry") {
+			t.Errorf("%s has the filter %+v", verb, r.filter)
 		}
 	}
 }

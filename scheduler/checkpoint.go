@@ -171,7 +171,7 @@ func (s *State) CheckpointAllowed(c *SaveCheckpoint, now int64) Result {
 	if old != nil {
 		others -= old.size
 	}
-	const remedy = "remove failed and cancelled tasks that have checkpoints"
+	const remedy = `failed and cancelled tasks keep their checkpoints, see "farm task list --state failed"`
 	switch last, own := old.lastSaveOf(c.Attempt); {
 	case own && c.Number <= last.number:
 		return Result{Code: Duplicate}

@@ -231,7 +231,7 @@ func TestCheckpointsFillTheFarm(t *testing.T) {
 				s.do(c)
 			}
 			s.reload()
-			s.refused(s.saving("one", 2, "x"), Limit, "remove failed and cancelled tasks")
+			s.refused(s.saving("one", 2, "x"), Limit, "keep their checkpoints")
 			c.Number++
 			s.do(c) // a replacement needs no space
 			s.end("many", Success)

@@ -203,7 +203,7 @@ func (l unfinishedTasks) retryAloneAllowed(j *Job, t *TaskRecord) Result {
 		return refuse(Conflict, "other tasks replaced task %s when its job %s was retried", t.ID, j.ID)
 	}
 	if u.Part || u.Owed {
-		return refuse(Conflict, "task %s has results for some of its inputs: retry its job %s instead", t.ID, j.ID)
+		return refuse(Conflict, `task %s has results for some of its inputs: use "farm job retry %s"`, t.ID, j.ID)
 	}
 	return Result{Code: OK}
 }

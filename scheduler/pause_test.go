@@ -237,7 +237,7 @@ func TestRemovalsInAPause(t *testing.T) {
 	s.do(&RemoveJob{ID: "j"})
 
 	drop := &Submit{ID: "drop", Namespace: "c0", Kind: Drop}
-	s.refused(drop, Limit, `"farm task cancel --ns c0"`)
+	s.refused(drop, Limit, `"farm task list --ns c0"`)
 	removeInPortions(&ChangeStep{ID: "l", Change: RemoveStep})
 	s.do(drop)
 	s.wantState("drop", Succeeded)
@@ -289,7 +289,7 @@ func TestWithheldMessageInAPause(t *testing.T) {
 	s.restorePaused()
 	s.wait(Retention) // the step would give up its missing cells
 	drop := &Submit{ID: "drop", Namespace: "c1", Kind: Drop}
-	s.refused(drop, Limit, `"farm task cancel --ns c1"`)
+	s.refused(drop, Limit, `"farm task list --ns c1"`)
 	if !s.wantState("s-0/0", Queued).isWithheld() {
 		t.Error("the step has admitted its message")
 	}

@@ -58,7 +58,7 @@ func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 	case t.NotBefore > s.due():
 		return WaitReason{Code: waiting.StartTime, Text: "its start time", Delayed: true}
 	case s.full != "" && t.Kind == Run:
-		return WaitReason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`, Stuck: true}
+		return WaitReason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or see what jobs store with "farm job list"`, Stuck: true}
 	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
 		return WaitReason{Code: waiting.Turn, Text: "its turn in its namespace"}
 	}

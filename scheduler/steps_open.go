@@ -164,7 +164,7 @@ func (s *State) spaceForStep(x *stepRecord) Result {
 	case len(s.steps.open) >= maxOpenSteps:
 		return crowded("%d steps are unfinished, which is the limit", maxOpenSteps)
 	case x.isLoop() && len(s.steps.loops) >= maxOpenLoops:
-		return crowded(`%d loops run, have failed or are stopped, which is the limit: remove some with "farm task remove"`, maxOpenLoops)
+		return crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, maxOpenLoops)
 	}
 	return Result{Code: OK}
 }

@@ -54,6 +54,11 @@ func (s *State) hear(c *Hear) Result {
 // Unreported reports whether a failure is unheard although a client may have waited for it. Earlier
 // levels record no waits, and earlier clients do not report all of them.
 func (t *TaskRecord) Unreported() bool {
+	return t.Hearing() == source.Unheard && t.mayLackWait()
+}
+
+// mayLackWait reports whether the record of a task can lack the wait of a client.
+func (t *TaskRecord) mayLackWait() bool {
 	isUnknown := t.facts.source == 0 || t.facts.unreported
-	return isUnknown && t.Hearing() == source.Unheard && t.Source().NeedsHearing()
+	return isUnknown && t.Source().NeedsHearing()
 }

@@ -111,7 +111,7 @@ func (s *State) recordEndStates(t *TaskRecord) {
 func (d *dependencies) canWaitAgain(t *TaskRecord) Result {
 	o := t.timing()
 	if o.evaluate() == conditionFailed {
-		return refuse(Conflict, "%s", o.failureReason())
+		return refuse(Conflict, "%s%s", o.failureReason(), o.seeFailedDependency())
 	}
 	for i, e := range []byte(o.endStates) {
 		if id := o.After[i]; e == stillLive && len(d.waiting[id]) >= MaxDependents {
@@ -228,6 +228,16 @@ func (d *dependencies) take(end pendingEvent) []*TaskRecord {
 	}
 	d.waiting[end.name] = slices.Clone(list[later:])
 	return list[:later]
+}
+
+// seeFailedDependency returns the clause of a refusal that leads to the task whose retry must come
+// first, or "" if no retry can help.
+func (o *Timing) seeFailedDependency() string {
+	i := slices.IndexFunc([]byte(o.endStates), func(e byte) bool { return e != hasSucceeded && e != stillLive })
+	if i < 0 || o.endStates[i] == isGone {
+		return ""
+	}
+	return fmt.Sprintf(`: "farm task retry %s" must come first`, o.After[i])
 }
 
 // failureReason describes why the condition can no longer hold.

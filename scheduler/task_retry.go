@@ -65,10 +65,9 @@ func (s *State) retry(c *Retry) Result {
 		return Result{Code: Duplicate, Order: t.Order}
 	case t.State == Succeeded:
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
-	case c.Selected && t.answerIsFinal():
-		return refuse(Conflict, "the answer to the caller of task %s is final, so no selection of tasks repeats the call", c.ID)
-	case c.Selected && !t.Source().Tied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
-		return refuse(Conflict, `namespace %s was removed after it had sent task %s to itself: use "farm task remove", or retry the task by its ID`, t.Namespace, c.ID)
+	}
+	if r := s.selectionAllowsRetry(t); c.Selected && r.Code != OK {
+		return r
 	}
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r
@@ -80,6 +79,19 @@ func (s *State) retry(c *Retry) Result {
 	s.retention.removeRetained(t)
 	s.revive(t, c.Request)
 	return Result{Code: OK, Order: t.Order}
+}
+
+// selectionAllowsRetry checks that a filter may choose a finished task for a retry.
+func (s *State) selectionAllowsRetry(t *TaskRecord) Result {
+	const byID = `: only "farm task retry %[1]s" repeats it`
+	switch {
+	case t.answerIsFinal():
+		final := refuse(Conflict, "the answer to the caller of task %[1]s is final"+byID, t.ID)
+		return firstRefusal(s.tieAllowsRetry(t), final)
+	case !t.Source().Tied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
+		return refuse(Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
+	}
+	return Result{Code: OK}
 }
 
 // revive makes a finished task live again, after retryAllowed and removeRetained.

@@ -188,11 +188,11 @@ func (s *State) tieAllowsRetry(t *TaskRecord) Result {
 	case x.replied:
 		return refuse(Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.reply, t.ID)
 	case t.Source() == source.NamedTimer && !s.ties().holds(t):
-		return refuse(Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove"`, x.timer, t.Namespace, t.ID)
+		return refuse(Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.timer, t.Namespace, t.ID)
 	case t.Source() == source.Reply && !s.ties().holds(t):
-		return refuse(Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove"`, t.Namespace, t.ID)
+		return refuse(Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
 	case t.Source() == source.Reply && s.tasks[x.request] == nil && !s.hasOutcomeFor(t):
-		return refuse(Conflict, "task %s is the reply to task %s: retry or remove that task first", t.ID, x.request)
+		return refuse(Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.request)
 	}
 	return Result{Code: OK}
 }

@@ -10,15 +10,17 @@ import (
 
 	"farm/api"
 	"farm/internal/work/awaited"
+	"farm/internal/work/caution"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
 	"farm/internal/work/source"
 )
 
 // These values for Filter.State select a part of the failed tasks, and are never the state of a task. Neither selects a
 // call whose method has returned an error to a waiting caller.
 const (
-	// Unheard selects the failed tasks for which Info.Heard is false, such as messages and timers. Use it for RetryAll.
+	// Unheard selects the failed tasks for which Info.Heard is false, such as messages and timers.
 	Unheard State = "unheard"
 	// Unconfirmed selects the failed tasks that are problems of the farm although Info.Heard is true: tasks for
 	// which a client has waited, and calls of deployed methods that were detached or broke off.
@@ -66,35 +68,65 @@ type RetriedAnswers struct {
 // RetryAllCounting is RetryAll, and also adds to the counts while it proceeds.
 func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *RetriedAnswers) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		list, err := c.parked(ctx, f)
+		list, err := c.selectForRetry(ctx, f, counts)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		selected := len(list)
-		list = slices.DeleteFunc(list, func(t parkedTask) bool { return t.final }) // the farm would refuse each of them
-		counts.Final += selected - len(list)
-		heard, early := map[string]bool{}, map[string]source.Source{}
-		for _, t := range list {
-			if t.heard {
-				heard[t.id] = true
-			}
-			if t.early {
-				early[t.id] = t.source
-			}
+		byID := map[string]*parkedTask{}
+		for i := range list {
+			byID[list[i].id] = &list[i]
 		}
-		var retriedEarly []source.Source
-		c.changeTasks(ctx, "retry", dependenciesFirst(list), func(id string, err error) bool {
-			if err == nil && heard[id] {
-				counts.Repeated++
-			}
-			if from, isEarly := early[id]; err == nil && isEarly {
-				retriedEarly = append(retriedEarly, from)
+		var retried caution.Tally
+		timers := 0
+		c.changeTasks(ctx, "retry", dependenciesFirst(slices.Clone(list)), func(id string, err error) bool {
+			if t := byID[id]; err == nil {
+				// A dependent was refused only until the retry of its dependency.
+				retried.Add(slices.DeleteFunc(t.cautions, func(code string) bool { return code == caution.Refused }))
+				if t.heard {
+					counts.Repeated++
+				}
+				if t.keepsStart {
+					timers++
+				}
 			}
 			return yield(id, err)
 		})
-		c.remarkOnEarlyRetries(ctx, retriedEarly)
+		if retried.Tasks > 0 {
+			remark.Tell(ctx, "retried "+retried.String())
+		}
+		if timers > 0 {
+			remark.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
+		}
 	}
+}
+
+// selectForRetry returns the tasks that RetryAll retries, and counts the others.
+func (c *Client) selectForRetry(ctx context.Context, f Filter, counts *RetriedAnswers) ([]parkedTask, error) {
+	sparesCautions := f.WithoutCautions
+	f.WithoutCautions = false // the remark counts these tasks
+	all, err := c.parked(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	var list []parkedTask
+	var leftOut caution.Tally
+	for _, t := range all {
+		switch {
+		case sparesCautions && t.isUnexamined:
+			return nil, errNoCautions
+		case t.final: // the farm would refuse it
+			counts.Final++
+		case sparesCautions && len(t.cautions) > 0:
+			leftOut.Add(t.cautions)
+		default:
+			list = append(list, t)
+		}
+	}
+	if leftOut.Tasks > 0 {
+		remark.Tell(ctx, "left out "+leftOut.String())
+	}
+	return list, nil
 }
 
 // Detach tells the farm that this client has stopped waiting for the call of a deployed method. The call continues, and its
@@ -144,6 +176,6 @@ func (c *Client) reportHeard(ctx context.Context, t *api.Task) {
 		t.Heard = r.GetTask().GetHeard()
 	}
 	if err != nil && !errors.Is(err, ErrDenied) { // a token that only reads cannot repeat the work
-		tellOrWarn(ctx, "the farm may still list this failure as unheard, and advise a retry: %v", err)
+		tellOrWarn(ctx, "the farm may not know that this client has seen the failure: %v", err)
 	}
 }

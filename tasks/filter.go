@@ -41,6 +41,8 @@ type Filter struct {
 	// Since and Until limit the end of finished tasks, and the submission of others. Until is
 	// exclusive.
 	Since, Until time.Time
+	// WithoutCautions leaves out the tasks that have Info.Cautions. Use it for RetryAll.
+	WithoutCautions bool
 }
 
 // wire returns the request for the filter, without its limit and the conditions that need an index.
@@ -67,7 +69,7 @@ func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
 
 // needsIndex reports whether the filter has conditions that only a search supports.
 func (f *Filter) needsIndex() bool {
-	if f.State.isPartOfFailed() {
+	if f.State.isPartOfFailed() || f.WithoutCautions {
 		return true
 	}
 	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method, f.Source) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying

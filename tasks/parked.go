@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"time"
 
 	"farm/api"
 	"farm/internal/work/remark"
@@ -32,14 +31,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
-	if before.GetHeard() {
-		remark.Tell(ctx, fmt.Sprintf("task %s runs again, although its client may have seen the failure and repeated the work: "+
-			"check that, because the work would then happen twice", id))
-	}
-	if isEarly(before) && r.GetTask().GetNotBefore() != before.UnusedStart {
-		start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
-		remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", id, start))
-	}
+	remarkOnCautions(ctx, before)
 	return newInfo(r.GetTask()), nil
 }
 
@@ -56,10 +48,11 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 }
 
 // RetryAll retries all failed tasks that match the filter or, if its State is Cancelled, all
-// cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall. The State Unheard
-// also leaves out all other tasks whose clients may have acted on the failure.
+// cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall. farm cannot know
+// whether the work is still wanted, so look at the tasks first. Filter.WithoutCautions leaves out the
+// tasks with a fact that speaks against their retry.
 //
-//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", State: tasks.Unheard}) { … }
+//	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", WithoutCautions: true}) { … }
 //
 // It yields the ID of each task, with an error if farm refused that task. An element without an ID
 // is another error, and the last element. After an error or a break, call RetryAll again for the
@@ -244,7 +237,9 @@ type parkedTask struct {
 	order        uint64
 	after        []string
 	heard, final bool // see RetriedAnswers
-	early        bool // see isEarly
+	keepsStart   bool // its start time has not come, and a retry waits for it
+	cautions     []string
+	isUnexamined bool // see lacksCautions
 	source       source.Source
 }
 
@@ -256,8 +251,10 @@ func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
 	}
 	var list []parkedTask
 	err := c.list(ctx, f, true, func(t *api.Task) bool {
+		from := source.Named(t.GetSource())
 		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(),
-			heard: t.GetHeard(), final: t.GetFinalAnswer(), early: isEarly(t), source: source.Named(t.GetSource())})
+			heard: t.GetHeard(), final: t.GetFinalAnswer(), source: from, keepsStart: isEarly(t) && from.KeepsStart(),
+			cautions: knownCautions(t), isUnexamined: lacksCautions(t)})
 		return true
 	})
 	slices.Reverse(list)

@@ -18,8 +18,8 @@ type TaskPage struct {
 	// Next is the cursor of the next page; empty at the end. A search that examines tasks can
 	// continue after a page with few or no tasks.
 	Next string
-	// Examined is the number of tasks whose errors the node has read, for Filter.ErrorText or for a
-	// Filter.Cause that is more exact than a FailureGroup.Cause.
+	// Examined is the number of tasks that the node has read for Filter.ErrorText, for
+	// Filter.WithoutCautions, or for a Filter.Cause that is more exact than a FailureGroup.Cause.
 	Examined int
 	// Indexing reports that the node has just started and is still reading its finished tasks.
 	// The older ones are missing until then.
@@ -82,6 +82,9 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 	list.From, list.Limit, list.Brief = cursor, wireLimit(f.Limit), mode != searchWhole
 	q := &api.SearchTasks{List: list, Count: mode == searchCount, Method: f.Method, Source: f.Source,
 		Worker: f.Worker, Cause: f.Cause, Text: f.ErrorText, Waiting: f.Waiting, Since: wireBound(f.Since), Until: wireBound(f.Until)}
+	if f.WithoutCautions {
+		return c.searchWithoutCautions(ctx, q)
+	}
 	found, err := c.askIndex(ctx, q)
 	if f.State == Unheard && errors.Is(err, ErrInvalid) { // an older leader refuses this state; any other refusal will recur
 		return c.searchUnheardAmongFailed(ctx, q)

@@ -25,30 +25,6 @@ func (c *Client) checkSourceFilter(ctx context.Context, name string) error {
 // isEarly reports whether a task has ended, and its start time has still not come. The task can be nil.
 func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.Now()) }
 
-// remarkOnEarlyRetries explains how a retry has treated the start times of early tasks, given their sources.
-func (c *Client) remarkOnEarlyRetries(ctx context.Context, sources []source.Source) {
-	if len(sources) == 0 || !remark.Wanted(ctx) {
-		return
-	}
-	keepsStarts, err := c.conn.Has(ctx, feature.Sources)
-	if err != nil {
-		remark.Tell(ctx, fmt.Sprintf("delayed tasks (%d) may run before their start times: %v", len(sources), err))
-		return
-	}
-	kept := 0
-	for _, from := range sources {
-		if keepsStarts && from.KeepsStart() {
-			kept++
-		}
-	}
-	if kept > 0 {
-		remark.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", kept))
-	}
-	if kept < len(sources) {
-		remark.Tell(ctx, fmt.Sprintf("delayed tasks (%d) run at once, and not at their start times", len(sources)-kept))
-	}
-}
-
 // remarkOnCancelled names the cancelled tasks on which objects count, given the number for each source.
 func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Timer]; n > 0 {

@@ -96,24 +96,25 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 	}
 }
 
-// checkSeen checks that the status advises the retry of exactly those failures that nobody has heard.
+// checkSeen checks that the status shows each failure that nobody has heard.
 // An outdated change is no failure, because its client plans it again.
 func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkOwed(problems)
 	o.checkWaitsSeen(problems)
 	o.checkLoopsSeen(problems)
-	var advised []*expectedTask
-	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return strings.Contains(p.Remedy, "retry --all") }) {
-		advised = o.inState("unheard")
+	o.checkCautions()
+	var shown []*expectedTask
+	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(trouble.Failed) && p.Subject == "tasks" }) {
+		shown = o.inState("unheard")
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
 		k := o.tasks[id]
 		isUnheard := k.final == scheduler.Failed && !k.isHeard() && !o.state.Task(id).Outdated()
-		switch isAdvised := slices.Contains(advised, k); {
-		case isAdvised && !isUnheard:
-			o.w.fail("advice", "farm advises a retry of task %s, whose failure somebody has heard", id)
-		case isUnheard && !isAdvised:
-			o.w.fail("unseen", "nobody has heard the failure of task %s, and the status advises no retry", id)
+		switch isShown := slices.Contains(shown, k); {
+		case isShown && !isUnheard:
+			o.w.fail("advice", "farm calls task %s unheard, whose failure somebody has heard", id)
+		case isUnheard && !isShown:
+			o.w.fail("unseen", "nobody has heard the failure of task %s, and the status does not show it", id)
 		}
 	}
 }
@@ -141,6 +142,7 @@ func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 // checkAftermath changes the checker's state, so it is the last check of a history.
 func (o *operator) checkAftermath() {
 	o.checkSeen(o.problems())
+	o.checkRetriesWithoutCautions()
 	if o.state.Level < sourcesLevel {
 		return
 	}
@@ -150,12 +152,12 @@ func (o *operator) checkAftermath() {
 	o.checkRemovedFailures(o.owedReplies())
 	for _, p := range o.problems() {
 		if p.Kind == string(trouble.Failed) {
-			o.w.fail("advice", "after all advised removals the status says: %s", p.Message)
+			o.w.fail("advice", "after the removal of all failures the status says: %s", p.Message)
 		}
 	}
 }
 
-// checkRemovedFailures checks that farm accepts the removals that its status offers.
+// checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status shows.
 func (o *operator) checkRemovedFailures(list []*expectedTask) {
 	for _, k := range list {
 		if r := o.state.Step(&scheduler.PurgeTask{ID: k.id}); r.Code != scheduler.OK {

@@ -101,8 +101,10 @@
 //	reply     a reply is told how its request has ended; that request stays until then, and never runs again
 //	answer    the role call only calls methods, and no selection retries its calls; a failed call is parked unless
 //	          its error is the answer to a waiting caller or to a reply
-//	advice    the status advises no retry of a heard failure, and no blind cancellation of a timer or reply; the
-//	          operator has a remedy for each text that advises a retry, cancellation, removal or resumption
+//	advice    no heard failure counts as unheard; the operator has a remedy for each text that advises a retry,
+//	          cancellation, removal or resumption
+//	caution   a failed task without a caution can be retried, and then runs neither twice, early, late nor in a removed
+//	          object; an ordinary message has none, and completes
 //	unseen    the status shows each unheard failure, and a failed named timer or reply for as long as its object
 //	          wants it; a removal or a restore names the open requests
 //	owner     a full farm refuses a large backlog, and stops no queue, handler or deployment without one

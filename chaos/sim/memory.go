@@ -10,7 +10,6 @@ import (
 
 	"farm/api"
 	"farm/internal/work/kinds"
-	"farm/internal/work/waiting"
 	"farm/scheduler"
 )
 
@@ -128,7 +127,7 @@ func (o *operator) shrinkBacklog(advice) {
 
 // checkWaitsSeen checks that the status reports the tasks that wait for memory.
 func (o *operator) checkWaitsSeen(problems []*api.Problem) {
-	namesThem := func(p *api.Problem) bool { return p.Remedy == waiting.FreeMemory }
+	namesThem := func(p *api.Problem) bool { return strings.Contains(p.Message, "for memory of the nodes") }
 	if n := o.countMemoryWaits(); n > 0 && !slices.ContainsFunc(problems, namesThem) {
 		o.w.fail("unseen", "%d tasks wait for memory, but the status has %v", n, problems)
 	}

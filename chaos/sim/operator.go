@@ -15,7 +15,7 @@ import (
 )
 
 // This file has an operator who reads "farm status" through the real index and package trouble.
-// remedies.go has what the operator then does, and advice.go checks that this is safe.
+// remedies.go has what the operator then does, and advice.go and cautions.go check that this is safe.
 
 // addAdvice lets clients read failures, and the operator read the status, often just after a drain or a pause.
 func (d *planner) addAdvice() {
@@ -71,7 +71,7 @@ func (w *world) readStatus() {
 	problems := w.operator.problems()
 	w.operator.checkSeen(problems)
 	for _, p := range problems {
-		w.operator.follow(advice{text: p.Remedy, subject: p.Subject, task: p.Task})
+		w.operator.follow(advice{text: p.Remedy, kind: trouble.Kind(p.Kind), subject: p.Subject, task: p.Task})
 	}
 }
 
@@ -107,18 +107,24 @@ func (o *operator) problems() []*api.Problem {
 
 // search returns the tasks that "farm task list" shows, in the order of their submission.
 func (o *operator) search(q *api.SearchTasks) (found []*expectedTask) {
+	for _, t := range o.listed(q) {
+		found = append(found, o.tasks[t.Id])
+	}
+	return found
+}
+
+// listed is search, but returns what farm says about the tasks.
+func (o *operator) listed(q *api.SearchTasks) (found []*api.Task) {
 	q.List.Limit, q.List.Brief = 1000, true
 	for {
 		reply := o.index.Answer(context.Background(), &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}, nil, 0)
 		if reply.GetTasks() == nil {
 			o.w.fail("unseen", "the search %v has the reply %v", q, reply)
 		}
-		for _, t := range reply.GetTasks().Tasks {
-			found = append(found, o.tasks[t.Id])
-		}
+		found = append(found, reply.GetTasks().Tasks...)
 		q.List.From = reply.GetTasks().Next
 		if q.List.From == "" {
-			slices.SortFunc(found, func(a, b *expectedTask) int { return a.number - b.number })
+			slices.SortFunc(found, func(a, b *api.Task) int { return o.tasks[a.Id].number - o.tasks[b.Id].number })
 			return found
 		}
 	}

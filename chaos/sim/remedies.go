@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/work/trouble"
 	"farm/scheduler"
 )
 
@@ -14,6 +15,7 @@ import (
 // advice is a text of farm, with its subject.
 type advice struct {
 	text    string
+	kind    trouble.Kind      // of a problem
 	subject string            // of a problem, or the step of a refusal
 	task    string            // the example of a problem, or the task of a refusal or remark
 	refused scheduler.Command // of a refusal
@@ -25,28 +27,30 @@ type remedy struct {
 	follow func(*operator, advice)
 }
 
-// remedies returns all that the operator knows: first for problems, then for refusals, then for remarks.
+// remedies returns all that the operator knows. Most problems only show facts, and the operator decides.
+// The remedies are first for problems, then for refusals, then for remarks.
 func remedies() []remedy {
 	return []remedy{
-		{`"farm task retry --all --state unheard"`, (*operator).retryUnheard},
-		{"and remove the others", (*operator).removeUnconfirmed},
-		{"and then remove them", (*operator).removeUnconfirmed},
-		{`"farm queue resume`, (*operator).resumeQueue},
-		{"end the draining of one", (*operator).endDrains},
-		{"or cancel the tasks", (*operator).cancelStuck},
-		{"cancel one of the tasks", (*operator).cancel},
-		{"make its condition true, or cancel it", (*operator).cancel},
-		{`"farm job cancel`, (*operator).cancelJob},
-		{`"farm worker drain`, (*operator).drainWorker},
-		{`"farm worker stop`, (*operator).stopWorker},
-		{"start workers, cancel tasks other than timers", (*operator).shrinkBacklog},
-		{"shrink the largest backlog", (*operator).shrinkBacklog},
-		{"give the nodes more memory", (*operator).addMemory},
-		{"repeat the loop's command with --resume", (*operator).resumeLoop},
+		{"farm task list --state failed", (*operator).retryWithoutCautions},
+		{"farm task list --state unheard", (*operator).retryWithoutCautions},
+		{"farm task list --state failed", (*operator).removeUnconfirmed},
+		{"farm task list --state unconfirmed", (*operator).removeUnconfirmed},
+		{"farm task list --state cancelled --source reply", (*operator).retry},
+		{"farm task list --state cancelled --source reply", (*operator).remove},
+		{"farm queue resume", (*operator).resumeQueue},
+		{"See: farm worker list", (*operator).endDrains},
+		{"See: farm worker list", (*operator).cancelStuck},
+		{"See: farm task show", (*operator).endWait},
+		{"See: farm job show", (*operator).cancelIdleJob},
+		{"farm worker drain", (*operator).drainWorker},
+		{"farm worker stop", (*operator).stopWorker},
+		{"See: farm queue list", (*operator).shrinkBacklog},
+		{"See: farm queue list", (*operator).addMemory},
 
-		{`"farm task remove"`, (*operator).remove},
-		{`use "farm task retry"`, (*operator).retry},
-		{"retry the task by its ID", (*operator).retry},
+		{"give the nodes more memory", (*operator).addMemory},
+		{`use "farm task remove`, (*operator).remove},
+		{`only "farm task retry`, (*operator).retryOwnMessage},
+		{"must come first", (*operator).wait},
 		{"retry or remove that task first", (*operator).repairRequest},
 		{"let that reply run, or cancel and remove it", (*operator).giveUpReply},
 		{"wait for their end, or cancel them", (*operator).cancelDependents},
@@ -111,12 +115,6 @@ func (a advice) argumentOf(command string) string {
 	return argument
 }
 
-func (o *operator) retryUnheard(advice) {
-	for _, k := range o.inState("unheard") {
-		o.send(&scheduler.Retry{ID: k.id, Request: o.nextCallName(), Selected: o.state.Level >= objectsLevel})
-	}
-}
-
 func (o *operator) removeUnconfirmed(advice) {
 	for _, k := range o.inState("unconfirmed") {
 		o.remove(advice{task: k.id})
@@ -134,8 +132,26 @@ func (o *operator) retry(a advice) { o.send(&scheduler.Retry{ID: a.task, Request
 
 func (o *operator) cancel(a advice) { o.send(&scheduler.Cancel{ID: a.task}) }
 
-func (o *operator) cancelJob(a advice) {
-	o.send(&scheduler.CancelJob{ID: a.argumentOf("farm job cancel")})
+// retryOwnMessage leaves the final answers to clients as they are.
+func (o *operator) retryOwnMessage(a advice) {
+	if k := o.findCall(a.task); k != nil && k.call.orphaned {
+		o.retry(a)
+	}
+}
+
+// endWait resumes a failed loop, or cancels a task that waits for a condition.
+func (o *operator) endWait(a advice) {
+	if a.kind == trouble.Loop {
+		o.resumeLoop(a)
+	} else {
+		o.cancel(a)
+	}
+}
+
+func (o *operator) cancelIdleJob(a advice) {
+	if a.kind == trouble.Job {
+		o.send(&scheduler.CancelJob{ID: a.subject})
+	}
 }
 
 func (o *operator) resumeQueue(a advice) {
@@ -161,10 +177,10 @@ func (o *operator) endDrains(advice) {
 func (o *operator) cancelStuck(a advice) {
 	queue, reason, _ := strings.Cut(a.subject, ": ")
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
-		if k.isObjectsTimer() || (k.call != nil && k.call.isTied()) {
-			o.w.fail("advice", "farm advises cancelling task %s, and does not say that its object needs it", k.id)
+		isNeededByObject := k.isObjectsTimer() || (k.call != nil && k.call.isTied())
+		if !isNeededByObject {
+			o.cancel(advice{task: k.id})
 		}
-		o.cancel(advice{task: k.id})
 	}
 }
 

@@ -320,6 +320,16 @@ func (w *world) run() (err error) {
 		end = max(end, e.At+settling)
 	}
 	w.at(end, w.heal)
+	w.runUntilFinished(end)
+	if w.operator != nil {
+		w.operator.completeMessages()
+	}
+	w.finish()
+	return nil
+}
+
+// runUntilFinished handles events until all work is done. No fault happens after the time end.
+func (w *world) runUntilFinished(end time.Duration) {
 	for !w.finished() {
 		if w.now > max(end, w.checker.lastEnd)+patience {
 			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.unfinished())
@@ -332,8 +342,6 @@ func (w *world) run() (err error) {
 		w.now = e.at
 		e.do()
 	}
-	w.finish()
-	return nil
 }
 
 func clip(stack []byte) string {

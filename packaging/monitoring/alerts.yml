@@ -9,7 +9,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot read the metrics of {{ $labels.instance }}"
-          description: "Start the node. If it runs, read the error on Prometheus' page of targets: the token may have expired."
+          description: "Start the node, or renew the token of Prometheus, and see: farm node list"
 
       - alert: FarmNoLeader
         expr: max by (job) (farm_raft_is_leader) == 0 or max by (job) (up{job=~".*farm.*"}) == 0
@@ -18,7 +18,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has no leader that Prometheus can reach"
-          description: "Start or reconnect a majority of the nodes. If their data is gone, use `farm node recover` or restore a backup."
+          description: "Start or reconnect a majority of the nodes, and see: farm node list"
 
       - alert: FarmMemberUnreachable
         expr: min by (job, member) (farm_raft_member_up) == 0
@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: "Node {{ $labels.member }} does not answer the leader"
-          description: "Check the node and the network to its Raft port. Remove a node that will not return with `farm node remove`."
+          description: "Check the node and the network to its Raft port, and see: farm node list"
 
       - alert: FarmMemberBehind
         expr: max by (job, member) (farm_raft_member_lag_entries) > 1000
@@ -36,7 +36,7 @@ groups:
           severity: warning
         annotations:
           summary: "Node {{ $labels.member }} is {{ $value }} log entries behind"
-          description: "Check the node's disk, processors and network. Stop no other node until it has caught up."
+          description: "Stop no other node until it has caught up, and see: farm node list"
 
       - alert: FarmNodeProblem
         expr: max by (job) (farm_problems{kind="node"}) > 0
@@ -45,7 +45,7 @@ groups:
           severity: warning
         annotations:
           summary: "A node of {{ $labels.job }} is silent, cannot reach its leader, lacks data or has a wrong clock"
-          description: "`farm status` names the node and the remedy."
+          description: "See: farm status"
 
       - alert: FarmFrequentElections
         expr: max by (job) (changes(farm_raft_term[15m])) > 3
@@ -54,7 +54,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} had {{ $value }} elections in 15 minutes"
-          description: "Look for restarts, a slow disk, lost packets and overloaded processors."
+          description: "Look for restarts, slow disks and overloaded processors, and see: farm node list"
 
       - alert: FarmSlowDisk
         expr: histogram_quantile(0.99, rate(farm_raft_fsync_seconds_bucket[5m])) > 0.1
@@ -63,7 +63,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} to sync its log"
-          description: "Move the data folder to a faster disk, or move other programs away from it."
+          description: "Give its data folder a faster disk, and see: farm node list"
 
       - alert: FarmDiskLow
         expr: farm_disk_free_bytes < 2 * farm_disk_needed_bytes
@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
-          description: "Enlarge the disk, or remove namespaces, jobs and finished tasks."
+          description: "Enlarge the disk, or see what jobs store: farm job list"
 
       - alert: FarmRefusingWork
         expr: max by (job) (farm_refusing_work) == 1
@@ -81,7 +81,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} takes no new work, because memory or disks are full"
-          description: "`farm status` names the nodes and the remedy. The farm then continues by itself."
+          description: "See: farm status"
 
       - alert: FarmQueueStuck
         expr: max by (job, queue) (farm_queue_oldest_waiting_seconds unless farm_queue_paused == 1) > 600
@@ -90,7 +90,7 @@ groups:
           severity: warning
         annotations:
           summary: "A task of queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
-          description: "`farm task show ID` names the reason for a queued task. Add workers, start the missing handler, or raise the queue's limit."
+          description: "See: farm task list --state queued --queue {{ $labels.queue }}"
 
       - alert: FarmTasksParked
         expr: max by (job, queue) (farm_tasks{state="parked"}) > 0
@@ -99,7 +99,7 @@ groups:
           severity: info
         annotations:
           summary: "Queue {{ $labels.queue }} has {{ $value }} tasks that have failed for good"
-          description: "Read their errors with `farm task list --state unheard` and `farm logs ID`. Unless `farm status` asks you to check some of them first, retry or remove them with the same filter. `--state unconfirmed` lists the other failed tasks, which their clients may have repeated."
+          description: "See: farm task list --state failed --queue {{ $labels.queue }}"
 
       - alert: FarmAttemptsLost
         expr: sum by (job) (increase(farm_attempts_lost_total[10m])) > 0
@@ -108,7 +108,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} keeps losing workers while they run tasks"
-          description: "Search the leader's log for `attempt lost`. If the same task returns, it may end its worker, for example by using all memory."
+          description: "See: farm task list --state retrying"
 
       - alert: FarmLimitNear
         expr: max by (job, limit) (farm_limit_used{kind="refuses"} / farm_limit_max) > 0.8
@@ -117,7 +117,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used"
-          description: "Remove unused objects, submit more slowly, or split the namespace or the farm."
+          description: "See: farm status"
 
       - alert: FarmWorkStopped
         expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job|loop|lost"}) > 0
@@ -126,7 +126,7 @@ groups:
           severity: critical
         annotations:
           summary: "Work in {{ $labels.job }} has stopped: a problem of the kind {{ $labels.kind }}"
-          description: "`farm status` names the tasks, schedule, job or pause, and the remedy."
+          description: "See: farm status"
 
       - alert: FarmDataLost
         expr: max by (job) (farm_lost_chunks) > 0
@@ -135,7 +135,7 @@ groups:
           severity: critical
         annotations:
           summary: "No node of {{ $labels.job }} has an intact copy of some files or large values"
-          description: "`farm status` names the jobs and namespaces. Send the same data again, or restore a backup."
+          description: "See: farm status"
 
       - alert: FarmTokenExpiring
         expr: max by (job) (farm_problems{kind="token"}) > 0
@@ -144,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: "Schedules, workers or calls of {{ $labels.job }} stop soon, because their token expires"
-          description: "`farm status` names them. Use `farm cron hand-over`, or restart the workers or clients with a new token."
+          description: "See: farm status"
 
       - alert: FarmTasksRetrying
         expr: max by (job) (farm_problems{kind="retrying"}) > 0
@@ -153,7 +153,7 @@ groups:
           severity: warning
         annotations:
           summary: "Attempts keep failing in {{ $labels.job }}"
-          description: "Read their errors with `farm task list --state retrying` before the retries are used up."
+          description: "See: farm task list --state retrying"
 
       - alert: FarmBackupOld
         expr: min by (job) (farm_backup_age_seconds) > 26 * 3600
@@ -162,4 +162,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has no backup of the last 26 hours"
-          description: "Run `farm backup`, and check the timer that should run it."
+          description: "Check the timer that should run this command: farm backup FOLDER"

@@ -59,6 +59,16 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	return v
 }
 
+// Cautions describes the facts that speak against the retry of a task at a log time. It returns nil
+// unless the task has failed or is cancelled. The task can be nil.
+func Cautions(s *scheduler.State, t *scheduler.TaskRecord, now int64) *api.Cautions {
+	if t == nil || !t.State.Final() || t.State == scheduler.Succeeded {
+		return nil
+	}
+	codes, refusal := s.Cautions(t, now)
+	return &api.Cautions{Codes: codes, Refusal: strings.ToValidUTF8(refusal, "")}
+}
+
 // Outcome returns the stored form of a report's outcome. A batch gets its duration, if there is space,
 // because a map chooses the size of its next batches by it.
 func Outcome(c *api.Complete) ([]byte, error) {
@@ -98,7 +108,7 @@ func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 	case scheduler.Denied:
 		return &api.TaskError{Kind: "denied", Message: detail}
 	case scheduler.Limit:
-		return &api.TaskError{Kind: "limit", Message: detail}
+		return &api.TaskError{Kind: "limit", Message: wording.WithSafeAdvice(detail)}
 	case scheduler.NotFound:
 		return &api.TaskError{Kind: "not-found", Message: detail}
 	case scheduler.Invalid:

@@ -3,7 +3,6 @@ package taskindex
 import (
 	"farm/api"
 	"farm/internal/work/feature"
-	"farm/internal/work/source"
 	"farm/scheduler"
 )
 
@@ -11,20 +10,13 @@ import (
 type caveat uint8
 
 const (
-	noCaveat      caveat = iota
-	unreported           // see scheduler.TaskRecord.Unreported
-	ofDetachedJob        // the failure is unheard, but farm does not record who reads the results of its job
-	owed                 // see scheduler.State.Owes
+	noCaveat caveat = iota
+	owed            // see scheduler.State.Owes
 	caveats
 )
 
 func (d *contents) caveatOf(t *scheduler.TaskRecord) caveat {
-	switch {
-	case t.Hearing() == source.Unheard && t.Source() == source.Job:
-		return ofDetachedJob
-	case t.Unreported():
-		return unreported
-	case d.state.Owes(t):
+	if d.state.Owes(t) {
 		return owed
 	}
 	return noCaveat
@@ -40,8 +32,6 @@ func (o *overviewer) addCaveats(tasks [caveats]uint64) {
 		o.findNewest(g, o.selectClasses(&filter{token: o.token, caveat: c}))
 		return g
 	}
-	o.out.Unreported = describe(unreported)
-	o.out.OfDetachedJobs = describe(ofDetachedJob)
 	var level uint64
 	o.step(func(s *scheduler.State) { level = s.Level })
 	if feature.Sources.In(level) { // lower levels neither keep these tasks nor select them

@@ -1,11 +1,13 @@
 package taskindex
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"farm/api"
 	"farm/internal/wire"
+	"farm/internal/work/caution"
 	"farm/internal/work/trouble"
 	"farm/scheduler"
 )
@@ -26,7 +28,23 @@ func wantAdvice(t *testing.T, f *indexedState, text string, want bool) {
 	}
 }
 
-func TestAdviceNamesUnreportedWaits(t *testing.T) {
+// wantSeen checks which failed tasks have the caution "seen".
+func wantSeen(t *testing.T, f *indexedState, want ...string) {
+	t.Helper()
+	var seen []string
+	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: &api.ListTasks{State: "failed"}}}}
+	for _, v := range f.ask(search, nil).GetTasks().GetTasks() {
+		if slices.Contains(v.GetCautions().GetCodes(), caution.Seen) {
+			seen = append(seen, v.Id)
+		}
+	}
+	slices.Sort(seen)
+	if !slices.Equal(seen, want) {
+		t.Errorf("a client may have seen %q, want %q", seen, want)
+	}
+}
+
+func TestUnreportedWaitIsACaution(t *testing.T) {
 	f := newIndexedState(t, 8)
 	f.apply(workerUp("w", 4))
 	f.run("old-level", "panic: no", scheduler.TaskOptions{})
@@ -39,18 +57,17 @@ func TestAdviceNamesUnreportedWaits(t *testing.T) {
 	f.apply(logged)
 	f.apply(f.report("old-client", "panic: no"))
 	f.run("new", "panic: no", scheduler.TaskOptions{})
-	wantAdvice(t, f, "2 tasks are from an older client", true)
-	f.apply(&scheduler.Hear{ID: "old-client", Order: f.state.Task("old-client").Order})
-	wantAdvice(t, f, "1 task is from an older client or feature level (newest: old-level)", true)
-	f.apply(&scheduler.RemoveTask{ID: "old-level"})
-	wantAdvice(t, f, "Check first", false)
+	wantSeen(t, f, "old-client", "old-level")
 }
 
-func TestAdviceNamesDetachedJobs(t *testing.T) {
-	for _, detached := range []bool{false, true} {
-		f := newIndexedState(t, scheduler.NewestLevel)
-		f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"}, &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Awaited: !detached})
-		f.apply(f.report("j.0", "panic: no"))
-		wantAdvice(t, f, "Check first: 1 task belongs to jobs (newest: j.0)", detached)
+func TestFailuresOfAJob(t *testing.T) {
+	f := newIndexedState(t, scheduler.NewestLevel)
+	f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"})
+	for _, id := range []string{"j.0", "j.1"} {
+		f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run})
+		f.apply(f.report(id, "panic: no"))
 	}
+	f.run("single", "error: other", scheduler.TaskOptions{})
+	wantAdvice(t, f, "3 tasks have failed, 2 of them in job j\nSee: farm task list --state failed", true)
+	wantSeen(t, f, "j.0", "j.1") // farm does not record who reads the results
 }

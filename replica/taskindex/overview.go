@@ -94,9 +94,6 @@ func (o *overviewer) addLive(live *census) {
 		}
 		g := groups[key]
 		g.Count += c.tasks
-		if c.source == source.Timer || c.source.Tied() {
-			g.Timers += c.tasks
-		}
 		if oldest.at < g.Oldest {
 			g.Oldest, g.Task, g.Cause = oldest.at, oldest.task, string(c.wait.Code)
 		}
@@ -158,6 +155,7 @@ func (o *overviewer) addFinished() {
 	o.eachVisible(func(c *class, tasks uint64) {
 		withCaveat[c.caveat] += tasks
 		if c.answered {
+			o.out.Answers += tasks
 			return
 		}
 		switch {
@@ -190,6 +188,26 @@ func (o *overviewer) addFinished() {
 			o.out.Failures = append(o.out.Failures, g)
 		}
 	}
+	o.addFailedJob(failed)
+}
+
+// addFailedJob counts the failed tasks of the job that has the most common cause.
+func (o *overviewer) addFailedJob(failed *selection) {
+	o.step(func(s *scheduler.State) {
+		for _, g := range o.out.Failures {
+			if t := s.Task(g.Task); t != nil && t.Job != "" {
+				o.out.FailedJob = t.Job
+				return
+			}
+		}
+	})
+	if o.out.FailedJob == "" {
+		return
+	}
+	ofJob := &filter{token: o.token, names: appendName(nil, jobName, o.out.FailedJob), until: math.MaxInt64}
+	sc := scan{filter: ofJob, selection: failed, below: place{finished: math.MaxInt64}}
+	sc.run(o.reader)
+	o.out.FailedInJob = sc.count
 }
 
 // findNewest sets the example of a group.

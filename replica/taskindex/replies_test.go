@@ -34,15 +34,3 @@ func TestCancelledReplyIsAProblemWhileItsObjectWaits(t *testing.T) {
 		wantAdvice(t, f, problem, false)
 	}
 }
-
-// The status advises cancelling a stuck group only if no object needs its tasks.
-func TestWaitingGroupsCountReplies(t *testing.T) {
-	f := newBankWithRequest(t)
-	var needed uint64
-	for _, g := range f.ask(overviewCall, nil).GetOverview().GetWaiting() {
-		needed += g.Timers
-	}
-	if needed != 2 {
-		t.Errorf("objects need %d waiting tasks, want a timer and a reply", needed)
-	}
-}

@@ -89,6 +89,7 @@ func (q *searcher) add(s *scheduler.State, t *scheduler.TaskRecord) {
 	q.listed[t.ID] = true
 	v, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
 	v.Waiting, v.Alone = s.WaitsFor(t), t.RunsAlone(s.Level)
+	v.Cautions = apiconv.Cautions(s, t, q.now)
 	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
 }
 

@@ -58,6 +58,9 @@ type TaskJSON struct {
 	Alone     bool              `json:"alone,omitempty" about:"whether the unfinished task runs alone on a worker, because workers were lost with it"`
 	taskopts.JSON
 
+	Cautions     []string `json:"cautions,omitempty" about:"in task list and task show, facts that speak against a retry: seen, unique, early, late, once, no-namespace, refused"`
+	RetryRefusal string   `json:"retry_refusal,omitempty" about:"reason for the caution refused"`
+
 	Method            string `json:"method,omitempty" about:"method that it calls, such as Account.Deposit"`
 	DeploymentVersion uint64 `json:"deployment_version,omitempty" about:"version of the deployment in its current or last attempt"`
 
@@ -106,6 +109,7 @@ func Task(i *tasks.Info) TaskJSON {
 	t.ReusedFrom = i.ReusedFrom
 	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
 	t.Source = i.Source
+	t.Cautions, t.RetryRefusal = i.Cautions, i.RetryRefusal
 	t.Timer, t.RepliesTo, t.Reply = i.Timer, i.RepliesTo, i.Reply
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice
@@ -267,7 +271,7 @@ type ProblemJSON struct {
 	Kind    string `json:"kind" about:"node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying, failed or lost"`
 	Subject string `json:"subject" about:"text that identifies the problem among those of its kind"`
 	Message string `json:"message" about:"description for people"`
-	Remedy  string `json:"remedy" about:"advice for people"`
+	Remedy  string `json:"remedy" about:"what to do, for people: a few words, a colon and one command"`
 	Task    string `json:"task,omitempty" about:"ID of one affected task"`
 	Error   string `json:"error,omitempty" about:"the error of that task in one line"`
 }

@@ -1,13 +1,12 @@
 package source
 
-// Hearing says who knows of a failure, and so what farm may advise.
+// Hearing says who knows of a failure.
 type Hearing uint8
 
 const (
-	// Unheard means that nobody has waited for the task. A retry surprises nobody, so farm advises one.
+	// Unheard means that nobody has waited for the task.
 	Unheard Hearing = iota + 1
-	// Unconfirmed means that a client may know of the failure, and may have repeated the work. An
-	// operator must look at it, but farm advises no retry.
+	// Unconfirmed means that a client may know of the failure, and may have repeated the work.
 	Unconfirmed
 	// Answer means that the failure is the result for which somebody has asked. It is no problem.
 	Answer
@@ -67,7 +66,7 @@ func (s Source) Hearing(f Failure, awaited bool) Hearing {
 	return h.other
 }
 
-// NeedsHearing reports whether farm would advise a retry unless it learns that a client has waited.
+// NeedsHearing reports whether a failure is unheard unless farm learns that a client has waited.
 func (s Source) NeedsHearing() bool {
 	return table[s].alone == unheard && table[s].awaited == unconfirmed
 }

@@ -27,9 +27,11 @@ func (f *finder) callers() {
 		return
 	}
 	first := slices.MinFunc(ending, func(a, b Caller) int { return cmp.Compare(a.Expires, b.Expires) })
-	remedy := `give its clients a new token, and then use "farm token remove ` + first.Token + `"`
-	p := f.add(Token, first.Token, remedy, "the calls with token %s stop when it expires at %s", first.Token, date(first.Expires))
+	others := ""
 	if len(ending) > 1 {
-		p.Message += fmt.Sprintf("; it is the first of %d such tokens", len(ending))
+		others = fmt.Sprintf(", as the first of %d such tokens", len(ending))
 	}
+	// After a mere removal, the successor could not repeat the IDs of earlier calls.
+	r := remedy{"When its clients have a new token", "farm token hand-over --to TOKEN " + first.Token}
+	f.add(Token, first.Token, r, "the calls with token %s stop when it expires at %s%s", first.Token, date(first.Expires), others)
 }

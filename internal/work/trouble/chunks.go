@@ -16,20 +16,21 @@ const maxLackTime = 10 * time.Second
 // for each node.
 func (f *finder) chunks() {
 	if lost := LostChunks(f.Status); lost > 0 {
-		remedy := "set the variable or run the job again, restore a backup, or remove the jobs and namespaces whose data cannot be read"
+		r := see("farm restore --help")
 		if !allAnswer(f.Status) {
-			remedy = "start the nodes that do not answer; otherwise " + remedy
+			r = remedy{"Start the silent nodes", "farm node list"}
 		}
-		p := f.add(Node, "chunks", remedy, "chunks of files or large values are lost: no node that answers has an intact copy of %d of them", lost)
+		owners := ""
 		if len(f.LostUsers) > 0 {
-			p.Message += "; they belong to " + strings.Join(f.LostUsers, ", ")
+			owners = ", and they belong to " + strings.Join(f.LostUsers, ", ")
 		}
+		f.add(Node, "chunks", r, "chunks are lost: no node that answers has an intact copy of %d of them%s", lost, owners)
 		return
 	}
 	for _, n := range f.Status.GetNodes() {
 		if overdue(n) {
-			f.add(Node, "chunks of "+n.Id, "wait while it fetches them from the other nodes; if the number does not fall, check its disk and its log",
-				"chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
+			r := remedy{"Check its disk unless the number falls", "farm status"}
+			f.add(Node, "chunks of "+n.Id, r, "chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
 		}
 	}
 }

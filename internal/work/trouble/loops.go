@@ -6,7 +6,6 @@ func (f *finder) loops() {
 		if l.Problem == "" {
 			continue
 		}
-		remedy := `see "farm task show ` + l.Id + `", correct the cause, and repeat the loop's command with --resume '{}' --id ` + l.Id
-		f.add(Loop, l.Id, remedy, "loop %s does not continue: %s", l.Id, l.Problem)
+		f.add(Loop, l.Id, see("farm task show "+l.Id), "loop %s does not continue: %s", l.Id, withoutAdvice(l.Problem))
 	}
 }

@@ -7,19 +7,15 @@ import (
 	"time"
 )
 
-// removeSucceeded is the command that removes all succeeded tasks.
-const removeSucceeded = "farm task remove --all --state succeeded --force"
-
 // lostFailures adds a problem for each queue that has lost failed tasks which should still be there.
 func (f *finder) lostFailures() {
 	r := f.Status.GetRetention()
 	for _, q := range r.GetQueues() {
-		whose, selection := "queue "+q.Queue, "--queue "+q.Queue
+		whose, list := "queue "+q.Queue, listFailed+" --queue "+q.Queue
 		if q.Queue == "" {
-			whose, selection = "the queues that share one limit", "--all"
+			whose, list = "several queues", listFailed
 		}
-		remedy := fmt.Sprintf(`correct the cause, and use "farm task retry %s" or "farm task remove %[1]s"; also remove those with --state unconfirmed`, selection+" --state unheard")
-		f.add(Lost, q.Queue, remedy+f.doubts(), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
+		f.add(Lost, q.Queue, see(list), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
 			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
 	}
 }
@@ -32,10 +28,10 @@ type ExpiredFailures struct {
 
 // expiredFailures adds a problem for each queue that has ExpiredFailures.
 func (f *finder) expiredFailures() {
-	const remedy = "submit the work again, with a --keep that leaves time to retry or remove a failed task; this message ends 7 days after the failure"
 	for _, queue := range slices.Sorted(maps.Keys(f.ExpiredFailures)) {
 		x := f.ExpiredFailures[queue]
-		f.add(Failed, "expired in "+queue, remedy, "in queue %s, %s failed and expired because of a short --keep; the last one was %s",
+		f.add(Failed, "expired in "+queue, see("farm queue show "+queue),
+			"in queue %s, %s failed within the last 7 days and expired because of a short --keep, and the last one was %s",
 			queue, tasksThat(x.Count, "has", "have"), x.Last)
 	}
 }

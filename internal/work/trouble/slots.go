@@ -35,13 +35,15 @@ func (f *finder) heldSlots() {
 		if spare[h] <= 0 || unfilled[h.Deployment] { // more slots would not help
 			continue
 		}
-		remedy := fmt.Sprintf(`if they wait for other servers, repeat its "farm deploy" with "--slots %d"`, advisedSlots)
+		r := remedy{fmt.Sprintf("Deploy it with --slots %d, and see", advisedSlots), showDeployment(h.Deployment)}
 		if h.Slots > 0 {
-			remedy = fmt.Sprintf(`repeat its "farm deploy" with more than "--slots %d", or add workers`, h.Slots)
+			r.lead = fmt.Sprintf("Deploy it with more than --slots %d, and see", h.Slots)
 		}
-		f.add(Slots, h.Deployment, remedy, "calls wait for slots in which the calls of the deployment %s hardly use the processors", h.Deployment)
+		f.add(Slots, h.Deployment, r, "calls wait for slots in which the calls of the deployment %s hardly use the processors", h.Deployment)
 	}
 }
+
+func showDeployment(pattern string) string { return "farm deployment show '" + pattern + "'" }
 
 // unfilledSlots finds and returns the deployments whose slots a worker cannot fill. It names one such
 // worker for each of them.
@@ -53,11 +55,11 @@ func (f *finder) unfilledSlots() map[string]bool {
 			switch {
 			case found[s.Deployment]:
 			case s.Method == "":
-				f.add(Slots, s.Deployment, `raise "ulimit -n" for that worker, or add workers`,
-					lack+"few open files for its slots", s.Deployment, w.Id)
+				f.add(Slots, s.Deployment, see("farm worker list"),
+					lack+"few open files (ulimit -n) for its slots", s.Deployment, w.Id)
 			default:
-				f.add(Slots, s.Deployment, `give that worker more "--memory", or add workers`,
-					lack+"little memory for its slots: a call of %.200q needs up to %d MiB",
+				f.add(Slots, s.Deployment, see("farm worker list"),
+					lack+"little --memory for its slots: a call of %.200q needs up to %d MiB",
 					s.Deployment, w.Id, s.Method, s.CallBytes>>20)
 			}
 			found[s.Deployment] = true

@@ -12,8 +12,8 @@ func TestHeldSlotsNeedIdleProcessors(t *testing.T) {
 		millicpus, slots uint32
 		remedy           string
 	}{
-		{millicpus: 20, remedy: `with "--slots 100"`},
-		{millicpus: 20, slots: 7, remedy: `more than "--slots 7"`},
+		{millicpus: 20, remedy: "with --slots 100"},
+		{millicpus: 20, slots: 7, remedy: "more than --slots 7"},
 		{millicpus: 1900},
 	} {
 		worker := &api.WorkerInfo{Id: "w", Slots: 16, Offers: &api.Resources{Cpus: 2}, UsedMillicpus: c.millicpus}
@@ -35,7 +35,7 @@ func TestShortageReplacesTheAdviceForMoreSlots(t *testing.T) {
 			SlotOccupants: map[string][]SlotOccupant{"w": {{Deployment: "a-*", Slots: 100}}},
 			Shortages:     map[string][]*api.SlotShortage{"v": short, "w": short},
 		})
-		if len(found) != 1 || !strings.Contains(found[0].Remedy, remedy) || !strings.Contains(found[0].Message, method) {
+		if len(found) != 1 || !strings.Contains(found[0].Message, remedy) || !strings.Contains(found[0].Message, method) {
 			t.Errorf("%q: the problems are %v", method, found)
 		}
 	}

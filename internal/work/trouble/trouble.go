@@ -7,11 +7,11 @@ package trouble
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"farm/api"
 	"farm/internal/work/feature"
-	"farm/internal/work/waiting"
 )
 
 // Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
@@ -114,7 +114,8 @@ func Find(facts Facts) []*api.Problem {
 
 // pause takes the place of all problems of work, whose remedies need a farm that runs.
 func (f *finder) pause() {
-	f.add(Stuck, "farm", waiting.Unpause, "the farm is paused after a restore: it starts no tasks, and takes no new work")
+	unpause := remedy{"To end the pause", "farm restore --unpause"}
+	f.add(Stuck, "farm", unpause, "the farm is paused after a restore: it starts no tasks, and takes no new work")
 	f.workers()
 	f.callers()
 }
@@ -124,18 +125,11 @@ type finder struct {
 	found []*api.Problem
 }
 
-// add adds a problem. Its subject must stay the same while the problem lasts.
-func (f *finder) add(kind Kind, subject, remedy, format string, args ...any) *api.Problem {
-	p := &api.Problem{Kind: string(kind), Subject: subject, Message: fmt.Sprintf(format, args...), Remedy: remedy}
-	f.found = append(f.found, p)
-	return p
-}
-
 // Near reports whether the usage of a limit is a problem.
 func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
 
 func (f *finder) nodes() {
-	const freeDiskSpace = `enlarge the disk, or remove namespaces, jobs with "farm job remove", and succeeded tasks with "` + removeSucceeded + `"`
+	freeDiskSpace := remedy{"Enlarge the disk, or see what jobs store", "farm job list"}
 	if full := f.Status.GetFull(); full != "" {
 		f.add(Disk, "farm", freeDiskSpace, "no new work until there is room on the disks: %s", full)
 	}
@@ -151,26 +145,28 @@ func (f *finder) nodes() {
 	}
 	for _, n := range f.Status.GetNodes() {
 		if !n.Reachable {
-			remedy := `start it, or remove it with "farm node remove ` + n.Id + `"`
+			r := remedy{"Start it, or if it is lost for good", "farm node remove " + n.Id}
 			if majority <= 0 { // a removal needs a leader
-				remedy = `start it; if most nodes are lost for good, run "farm node recover" on another one`
+				r = remedy{"Start it, or if most nodes are lost for good, see", "farm node recover --help"}
 			}
-			f.add(Node, n.Id, remedy, "node %s does not answer", n.Id)
+			f.add(Node, n.Id, r, "node %s does not answer", n.Id)
 			continue
 		}
 		if leader := f.Status.GetLeader(); n.CutOff && leader != "" && leader != n.Id {
-			const remedy = `check that both machines reach each other at the addresses in "farm node list --json"`
-			f.add(Node, "leader of "+n.Id, remedy, "node %s cannot reach its leader %s", n.Id, leader)
+			r := remedy{"Check the network between their addresses", "farm node list"}
+			f.add(Node, "leader of "+n.Id, r, "node %s cannot reach its leader %s", n.Id, leader)
 		}
 		if lag := newest - n.Applied; lag > MaxLag {
-			f.add(Node, "log of "+n.Id, "check its disk, processors and network", "node %s is %d log entries behind", n.Id, lag)
+			r := remedy{"Check its disk and network, and watch it catch up", "farm node list"}
+			f.add(Node, "log of "+n.Id, r, "node %s is %d log entries behind", n.Id, lag)
 		}
 		if ahead := time.Duration(n.ClockAhead); ahead != 0 {
 			direction := "ahead of"
 			if ahead < 0 {
 				direction = "behind"
 			}
-			f.add(Node, "clock of "+n.Id, "synchronise the clock of its machine", "the clock of %s is wrong: it is %v %s the farm's calendar",
+			r := remedy{"Synchronise that clock, and check again", "farm status"}
+			f.add(Node, "clock of "+n.Id, r, "the clock of %s is wrong: it is %v %s the farm's calendar",
 				n.Id, ahead.Abs().Round(time.Second), direction)
 		}
 		if n.Room < 2*n.LeastRoom {
@@ -188,33 +184,46 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 			if l.Object != "" {
 				name += " of " + l.Object
 			}
-			remedy := "remove unused objects, submit more slowly, or divide the work"
-			switch l.Name {
-			case "file_bytes":
-				remedy = `fetch the output files of finished jobs, and remove the jobs with "farm job remove"`
-			case "kept_tasks", "kept_bytes":
-				remedy = `at the limit, farm refuses tasks with --keep: keep tasks for less time, or remove some with "` + removeSucceeded + `" and --until`
-			}
-			f.add(Limit, name, remedy, "the limit %s is near: %d of %d", name, l.Used, l.Max)
+			f.add(Limit, name, see(listOfLimit(l)), "the limit %s is near: %d of %d", name, l.Used, l.Max)
 		}
 	}
+}
+
+// listOfLimit returns the command that shows what uses a limit.
+func listOfLimit(l *api.LimitUsage) string {
+	if list, ok := listsOfLimits[l.Name]; ok {
+		return list
+	}
+	if strings.HasPrefix(l.Name, "namespace_") && l.Object != "" {
+		return "farm ns show " + l.Object
+	}
+	return "farm status"
+}
+
+// listsOfLimits has the limits whose users a command lists.
+var listsOfLimits = map[string]string{
+	"tasks": "farm queue list", "queues": "farm queue list", "queue_tasks": "farm queue list",
+	"keys": "farm queue list", "queue_keys": "farm queue list", "namespaces": "farm ns list",
+	"jobs": "farm job list", "file_bytes": "farm job list", "schedules": "farm cron list",
+	"workers": "farm worker list", "tokens": "farm token list",
+	"kept_tasks": "farm task list --state succeeded", "kept_bytes": "farm task list --state succeeded",
 }
 
 // memoryLimit is the name of the scheduler's account of memory among the limits.
 const memoryLimit = "memory"
 
 func (f *finder) memory(l *api.LimitUsage) {
-	const remedy = "start workers, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
+	r := see("farm queue list")
 	refused := "no new work"
 	if feature.OwnBacklogs.In(f.Status.GetLevel()) {
-		refused += " that would add to a backlog"
+		refused += " for backlogs"
 	}
-	memory := fmt.Sprintf("the %d MiB that node %s has for them, and the largest backlog has %s", l.Max>>20, l.Object, f.Backlog)
+	memory := fmt.Sprintf("node %s's %d MiB of memory, and the largest backlog has %s", l.Object, l.Max>>20, f.Backlog)
 	switch {
 	case l.Used >= l.Max:
-		f.add(Limit, memoryLimit, remedy, "%s: tasks and namespaces fill %s", refused, memory)
+		f.add(Limit, memoryLimit, r, "%s: tasks and namespaces fill %s", refused, memory)
 	case Near(l.Used, l.Max):
-		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of %s", l.Used>>20, memory)
+		f.add(Limit, memoryLimit, r, "tasks and namespaces use %d MiB of %s", l.Used>>20, memory)
 	}
 }
 
@@ -236,7 +245,8 @@ func (f *finder) silentWorkers() {
 	if workers > 1 {
 		who, whom = fmt.Sprintf("%d workers, such as %s, are", workers, first), "them"
 	}
-	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm worker drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
+	r := remedy{"Restore the connection, or to stop waiting", "farm worker drain " + first}
+	f.add(Silent, "workers", r, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }
 
 // maxAsideProblems is the number of problems about workers that are set aside, because a whole rack can be broken.
@@ -255,12 +265,12 @@ func (f *finder) asideWorkers() {
 		if i == maxAsideProblems-1 && len(aside) > maxAsideProblems {
 			who = fmt.Sprintf("%d further workers, such as %s, are", len(aside)-i, w.Id)
 		}
-		remedy := `repair the machine, or end its worker with "farm worker stop ` + w.Id + `"`
+		r := remedy{"Repair the machine, or to end its worker", "farm worker stop " + w.Id}
 		if w.Node != "" {
-			remedy = `repair the machine, or give it no work with "farm node drain ` + w.Node + `"`
+			r = remedy{"Repair the machine, or to spare it", "farm node drain " + w.Node}
 		}
 		last := w.SetAside[len(w.SetAside)-1]
-		p := f.add(Aside, w.Id, remedy, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
+		p := f.add(Aside, w.Id, r, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
 		p.Task, p.Error = last.Task, last.Reason
 	}
 }

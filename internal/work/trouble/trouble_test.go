@@ -42,46 +42,49 @@ func TestPauseHidesAdviceThatNeedsARunningFarm(t *testing.T) {
 	}
 }
 
+// singleProblems has changes of a healthy farm, by the beginning of the one problem that each causes.
+var singleProblems = map[string]func(*Facts){
+	"node: node n2 does not answer":                                func(f *Facts) { f.Status.Nodes[1].Reachable = false },
+	"node: node n2 cannot reach its leader n1":                     func(f *Facts) { f.Status.Leader, f.Status.Nodes[1].CutOff = "n1", true },
+	"node: node n2 is 1001 log entries behind":                     func(f *Facts) { f.Status.Nodes[0].Applied++ },
+	"node: the clock of n1 is wrong: it is 5h0m0s ahead of":        func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(5*time.Hour + 1) },
+	"node: the clock of n1 is wrong: it is 1m30s behind":           func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(-90 * time.Second) },
+	"token: the calls with token web stop when it expires":         func(f *Facts) { f.Callers[0].Expires-- },
+	"disk: node n1 has 1 MiB":                                      func(f *Facts) { f.Status.Nodes[0].Room-- },
+	"disk: no new work until there is room on the disks: n1":       func(f *Facts) { f.Status.Full, f.Overview.Waiting[0].Stuck = "n1", true },
+	"limit: the limit namespace_items of shop is near: 81 of 100":  func(f *Facts) { f.Limits[0].Used++ },
+	"limit: the limit watches of node n2 is near":                  func(f *Facts) { f.Status.Nodes[1].NearLimits = []*api.LimitUsage{{Name: "watches", Used: 9, Max: 9}} },
+	"stuck: in queue q, 2 tasks wait for a worker":                 func(f *Facts) { f.Overview.Waiting[0].Stuck = true },
+	"stuck: in queue q, 1 task waits for a change":                 func(f *Facts) { f.Overview.Waiting[1].Stuck = true },
+	"paused: in queue q":                                           func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Queues[0].Paused = true, true },
+	"waiting: in queue q, 1 task waits for a change":               func(f *Facts) { f.Overview.Waiting[1].Oldest-- },
+	"schedule: schedule tick submits nothing, because token ann w": func(f *Facts) { delete(f.Expiry, "ann") },
+	"schedule: schedule tick submits nothing, because token ann h": func(f *Facts) { f.Expiry["ann"] = now },
+	"schedule: schedule tick was due":                              func(f *Facts) { f.Schedules[0].Next-- },
+	"schedule: schedule tick could not submit tick.1: limit":       func(f *Facts) { f.Schedules[0].Problem, f.Schedules[0].Next = "tick.1: limit", now+1 },
+	"schedule: schedule tick waits to submit tick.1: limit":        func(f *Facts) { f.Schedules[0].Problem = "tick.1: limit" },
+	"token: schedule tick stops at 2027-01-29T07:59:59Z":           func(f *Facts) { f.Expiry["ann"]-- },
+	"token: the workers with token work, such as w1":               func(f *Facts) { f.Expiry["work"] = now + 1 },
+	"job: job sum lacks the end of its input":                      func(f *Facts) { f.IdleJobs[0].For++ },
+	"job: the retry of job sum was interrupted":                    func(f *Facts) { f.IdleJobs[0].For, f.IdleJobs[0].Retrying = MaxJobIdle, true },
+	"silent: worker w1 is silent, and 1 task waits for it":         func(f *Facts) { f.Status.Workers[1].Awaited = 1 },
+	"silent: 2 workers, such as n1, are silent, and 5 tasks wait":  func(f *Facts) { f.Status.Workers[0].Awaited, f.Status.Workers[2].Awaited = 2, 3 },
+	"aside: worker w1 is set aside for job a, because":             func(f *Facts) { f.Status.Workers[1].SetAside = []*api.SetAside{{Work: "job a"}} },
+	"lost: farm has removed failed tasks of queue pay early, because there are too many: they stay for 47 hours instead of 7 days": func(f *Facts) {
+		f.Status.Retention = &api.Retention{Usual: int64(168 * time.Hour), Queues: []*api.QueueRetention{{Queue: "pay", Failed: int64(48*time.Hour - 1)}}}
+	},
+	"retrying: 3 tasks try again": func(f *Facts) { f.Overview.RetryingTasks = 3 },
+	"failed: 1 task has failed":   func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
+}
+
 func TestFind(t *testing.T) {
 	if found := Find(healthy()); len(found) > 0 {
 		t.Fatalf("a healthy farm has %v", found)
 	}
-	for want, change := range map[string]func(*Facts){
-		"node: node n2 does not answer":                                func(f *Facts) { f.Status.Nodes[1].Reachable = false },
-		"node: node n2 cannot reach its leader n1":                     func(f *Facts) { f.Status.Leader, f.Status.Nodes[1].CutOff = "n1", true },
-		"node: node n2 is 1001 log entries behind":                     func(f *Facts) { f.Status.Nodes[0].Applied++ },
-		"node: the clock of n1 is wrong: it is 5h0m0s ahead of":        func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(5*time.Hour + 1) },
-		"node: the clock of n1 is wrong: it is 1m30s behind":           func(f *Facts) { f.Status.Nodes[0].ClockAhead = int64(-90 * time.Second) },
-		"token: the calls with token web stop when it expires":         func(f *Facts) { f.Callers[0].Expires-- },
-		"disk: node n1 has 1 MiB":                                      func(f *Facts) { f.Status.Nodes[0].Room-- },
-		"disk: no new work until there is room on the disks: n1":       func(f *Facts) { f.Status.Full, f.Overview.Waiting[0].Stuck = "n1", true },
-		"limit: the limit namespace_items of shop is near: 81 of 100":  func(f *Facts) { f.Limits[0].Used++ },
-		"limit: the limit watches of node n2 is near":                  func(f *Facts) { f.Status.Nodes[1].NearLimits = []*api.LimitUsage{{Name: "watches", Used: 9, Max: 9}} },
-		"stuck: in queue q, 2 tasks wait for a worker":                 func(f *Facts) { f.Overview.Waiting[0].Stuck = true },
-		"stuck: in queue q, 1 task waits for a change":                 func(f *Facts) { f.Overview.Waiting[1].Stuck = true },
-		"paused: in queue q":                                           func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Queues[0].Paused = true, true },
-		"waiting: in queue q, 1 task waits for a change":               func(f *Facts) { f.Overview.Waiting[1].Oldest-- },
-		"schedule: schedule tick submits nothing, because token ann w": func(f *Facts) { delete(f.Expiry, "ann") },
-		"schedule: schedule tick submits nothing, because token ann h": func(f *Facts) { f.Expiry["ann"] = now },
-		"schedule: schedule tick was due":                              func(f *Facts) { f.Schedules[0].Next-- },
-		"schedule: schedule tick could not submit tick.1: limit":       func(f *Facts) { f.Schedules[0].Problem, f.Schedules[0].Next = "tick.1: limit", now+1 },
-		"schedule: schedule tick waits to submit tick.1: limit":        func(f *Facts) { f.Schedules[0].Problem = "tick.1: limit" },
-		"token: schedule tick stops at 2027-01-29T07:59:59Z":           func(f *Facts) { f.Expiry["ann"]-- },
-		"token: the workers with token work, such as w1":               func(f *Facts) { f.Expiry["work"] = now + 1 },
-		"job: job sum lacks the end of its input":                      func(f *Facts) { f.IdleJobs[0].For++ },
-		"job: the retry of job sum was interrupted":                    func(f *Facts) { f.IdleJobs[0].For, f.IdleJobs[0].Retrying = MaxJobIdle, true },
-		"silent: worker w1 is silent, and 1 task waits for it":         func(f *Facts) { f.Status.Workers[1].Awaited = 1 },
-		"silent: 2 workers, such as n1, are silent, and 5 tasks wait":  func(f *Facts) { f.Status.Workers[0].Awaited, f.Status.Workers[2].Awaited = 2, 3 },
-		"aside: worker w1 is set aside for job a, because":             func(f *Facts) { f.Status.Workers[1].SetAside = []*api.SetAside{{Work: "job a"}} },
-		"lost: farm has removed failed tasks of queue pay early, because there are too many: they stay for 47 hours instead of 7 days": func(f *Facts) {
-			f.Status.Retention = &api.Retention{Usual: int64(168 * time.Hour), Queues: []*api.QueueRetention{{Queue: "pay", Failed: int64(48*time.Hour - 1)}}}
-		},
-		"retrying: 3 tasks try again": func(f *Facts) { f.Overview.RetryingTasks = 3 },
-		"failed: 1 task has failed":   func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
-	} {
+	for want, change := range singleProblems {
 		f := healthy()
 		change(&f)
-		if found := Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Kind+": "+found[0].Message, want) || found[0].Remedy == "" {
+		if found := Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Kind+": "+found[0].Message, want) {
 			t.Errorf("%v, want %s", found, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/source"
 	"farm/internal/work/straggler"
 	"farm/internal/work/waiting"
 	"farm/internal/work/wording"
@@ -28,24 +29,24 @@ func (f *finder) waitingTasks() {
 		paused[q.Name] = q.Paused
 	}
 	for _, g := range f.Overview.GetWaiting() {
-		kind, remedy := Stuck, "start a worker that fits, end the draining of one, or cancel the tasks"
-		switch code := waiting.Cause(g.Cause); {
+		kind, r, since := Stuck, see("farm task show "+g.Task), ""
+		switch {
 		case g.Blocked && g.Stuck:
-			remedy = `cancel one of the tasks that "farm task show ` + g.Task + `" names`
 		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
-			kind, remedy = Waiting, "task "+g.Task+" is from "+date(g.Oldest)+": make its condition true, or cancel it"
+			kind, since = Waiting, " since "+date(g.Oldest)
 		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
 			continue
-		case code == waiting.NodeMemory:
-			remedy = waiting.FreeMemory
+		case waiting.Cause(g.Cause) == waiting.NodeMemory:
+			r = see("farm queue list")
 		case g.Held:
-			remedy = `find the job with "farm job list", and use "farm job wait JOB" or "farm job remove --cancel JOB"`
+			r = see("farm job list")
 		case paused[g.Queue]:
-			kind, remedy = Paused, `continue with "farm queue resume `+g.Queue+`"`
-		case g.Timers > 0:
-			remedy = "start a worker that fits, or end the draining of one: objects need the timers or replies among these tasks"
+			kind, r = Paused, remedy{"To continue", "farm queue resume " + g.Queue}
+		default:
+			r = see("farm worker list")
 		}
-		f.add(kind, g.Queue+": "+g.Reason, remedy, "in queue %s, %s for %s", g.Queue, tasksThat(g.Count, "waits", "wait"), g.Reason).Task = g.Task
+		waits := tasksThat(g.Count, "waits", "wait")
+		f.add(kind, g.Queue+": "+g.Reason, r, "in queue %s, %s for %s%s", g.Queue, waits, withoutAdvice(g.Reason), since).Task = g.Task
 	}
 }
 
@@ -54,7 +55,8 @@ func (f *finder) schedules() {
 		if s.Paused {
 			continue
 		}
-		handOver := `an administrator can give it another token with "farm cron hand-over --to TOKEN ` + s.Name + `"`
+		handOver := remedy{"To give it another token", "farm cron hand-over --to TOKEN " + s.Name}
+		show := see("farm cron show " + s.Name)
 		expires, exists := f.Expiry[s.By]
 		wasRefused := s.Problem != "" && !wording.UniqueKeyHeld(s.Problem) // a unique key skips times on purpose
 		switch {
@@ -63,11 +65,11 @@ func (f *finder) schedules() {
 		case expires != 0 && expires <= f.Now:
 			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s has expired", s.Name, s.By)
 		case wasRefused && s.Next <= f.Now:
-			f.add(Schedule, s.Name, "remove the cause, and the schedule continues by itself", "schedule %s waits to submit %s", s.Name, s.Problem)
+			f.add(Schedule, s.Name, show, "schedule %s waits to submit %s", s.Name, withoutAdvice(s.Problem))
 		case f.Now-s.Next > int64(MaxOverdue):
-			f.add(Schedule, s.Name, "search the leader's log for its name", "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
+			f.add(Schedule, s.Name, show, "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
 		case wasRefused:
-			f.add(Schedule, s.Name, `remove the cause, and catch up with "farm cron run-now `+s.Name+`"`, "schedule %s could not submit %s", s.Name, s.Problem)
+			f.add(Schedule, s.Name, show, "schedule %s could not submit %s", s.Name, withoutAdvice(s.Problem))
 		case f.soon(expires):
 			f.add(Token, "schedule "+s.Name, handOver, "schedule %s stops at %s, when token %s expires", s.Name, date(expires), s.By)
 		}
@@ -83,7 +85,8 @@ func (f *finder) workers() {
 	for _, w := range f.Status.GetWorkers() {
 		if expires := f.Expiry[w.By]; f.soon(expires) && !reported[w.By] {
 			reported[w.By] = true
-			f.add(Token, w.By, "restart them with a new token", "the workers with token %s, such as %s, stop when it expires at %s", w.By, w.Id, date(expires))
+			r := remedy{"Restart them with a new token, and see", "farm token list"}
+			f.add(Token, w.By, r, "the workers with token %s, such as %s, stop when it expires at %s", w.By, w.Id, date(expires))
 		}
 	}
 }
@@ -93,9 +96,9 @@ func (f *finder) jobs() {
 		switch {
 		case j.For < MaxJobIdle:
 		case j.Retrying:
-			f.add(Job, j.ID, `repeat "farm job retry `+j.ID+`"`, "the retry of job %s was interrupted %v ago", j.ID, j.For.Round(time.Second))
+			f.add(Job, j.ID, remedy{"To complete it", "farm job retry " + j.ID}, "the retry of job %s was interrupted %v ago", j.ID, j.For.Round(time.Second))
 		default:
-			f.add(Job, j.ID, fmt.Sprintf(`repeat its command with "--id %s", or end it with "farm job cancel %[1]s"`, j.ID),
+			f.add(Job, j.ID, see("farm job show "+j.ID),
 				"job %s lacks the end of its input, and nothing has arrived after input %d for %v", j.ID, j.Inputs, j.For.Round(time.Second))
 		}
 	}
@@ -106,9 +109,7 @@ func (f *finder) stalledJobs() {
 	for _, s := range f.Overview.GetStalling() {
 		if age := time.Duration(s.Age); age >= MaxStall {
 			what := straggler.Describe(s.First, s.Inputs, "", s.Worker, age, time.Duration(s.Typical))
-			remedy := straggler.Remedy(straggler.Options{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
-				Age: age, WillYield: s.WillYield, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
-			f.add(Slow, s.Job, remedy, "job %s waits for a straggler: %s", s.Job, what).Task = s.Task
+			f.add(Slow, s.Job, see("farm job show "+s.Job), "job %s waits for a straggler: %s", s.Job, what).Task = s.Task
 		}
 	}
 }
@@ -117,27 +118,28 @@ func (f *finder) failures() {
 	o := f.Overview
 	n, groups := o.GetRetryingTasks(), o.GetRetrying()
 	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return wording.Circling(g.Cause) }); i >= 0 {
-		f.add(Stuck, "returned tasks", "start a worker that lives longer, and give such tasks a --duration or checkpoints",
+		r := remedy{"Start a worker that lives longer, and see", "farm task show " + groups[i].Task}
+		f.add(Stuck, "returned tasks", r,
 			"%s again and again, because workers stop too early", tasksThat(groups[i].Count, "starts", "start")).Task = groups[i].Task
 		n, groups = n-groups[i].Count, slices.Concat(groups[:i], groups[i+1:])
 	}
 	if n > 0 {
-		p := f.add(Retrying, "tasks", `"farm task list --state retrying" lists them`, "%s again after a failed attempt", tasksThat(n, "tries", "try"))
+		p := f.add(Retrying, "tasks", see("farm task list --state retrying"), "%s again after a failed attempt", tasksThat(n, "tries", "try"))
 		addExample(p, groups)
 	}
 	f.failedTasks()
 	if g := o.GetOwed(); g != nil {
-		const remedy = `find them with "farm task list --state cancelled --source reply", and use "farm task retry"; "farm task remove" gives them up`
-		f.add(Failed, "cancelled replies", remedy, "objects still wait for replies that were cancelled (%d)", g.Count).Task = g.Task
+		r := see("farm task list --state cancelled --source reply")
+		f.add(Failed, "cancelled replies", r, "objects still wait for replies that were cancelled (%d)", g.Count).Task = g.Task
 	}
 }
 
-// failedTasks advises a retry only for the failures that no client has heard. A client that has got an error may have tried again.
+// listFailed is the command that lists all failed tasks, with their cautions.
+const listFailed = "farm task list --state failed"
+
+// failedTasks adds one problem for the calls whose callers have not waited, and one for all other
+// failures that are no answers.
 func (f *finder) failedTasks() {
-	const (
-		retry = `correct the cause, and use "farm task retry --all --state unheard"; a removal gives up their work`
-		ask   = `their clients may have repeated the work, so retry only a task or job that is still wanted, and remove the others`
-	)
 	o := f.Overview
 	unheard, groups, awaited := o.GetTasks()["failed"], o.GetFailures(), o.GetAwaited().GetCount()
 	if o.GetUnheard() != nil {
@@ -146,34 +148,41 @@ func (f *finder) failedTasks() {
 	if o.GetUnconfirmed() != nil { // the largest group can consist of calls
 		groups = []*api.FailureGroup{cmp.Or(o.Awaited, o.Unheard)}
 	}
-	remedy := `"farm task list --state unheard" lists them: ` + retry
-	switch {
-	case unheard == 0:
-		remedy = `"farm task list --state unconfirmed" lists them: ` + ask
-	case awaited > 0:
-		remedy = fmt.Sprintf(`"farm task list --state unheard" lists %d of them: %s. --state unconfirmed lists the rest: %s`, unheard, retry, ask)
-	}
-	if unheard+awaited > 0 {
-		addExample(f.add(Failed, "tasks", remedy+f.doubts(), "%s failed", tasksThat(unheard+awaited, "has", "have")), groups)
+	if n := unheard + awaited; n > 0 {
+		part := source.Unheard
+		if unheard == 0 {
+			part = source.Unconfirmed
+		}
+		addExample(f.add(Failed, "tasks", f.seeFailed(part), "%s failed%s", tasksThat(n, "has", "have"), f.inJob(n)), groups)
 	}
 	if calls := o.GetUnconfirmed(); calls != nil {
-		const remedy = `"farm task list --state unconfirmed" lists them: ask their callers, who may have called again, and then remove them`
-		p := f.add(Failed, "calls", remedy, "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
+		p := f.add(Failed, "calls", f.seeFailed(source.Unconfirmed), "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
 		addExample(p, []*api.FailureGroup{calls})
 	}
 }
 
-// doubts returns the sentences that must follow each advice to retry the unheard tasks, or "".
-func (f *finder) doubts() (text string) {
-	if g := f.Overview.GetUnreported(); g != nil {
-		text += fmt.Sprintf(". Check first: %s from an older client or feature level (newest: %s), so farm cannot tell "+
-			"whether a client has seen the failure and repeated the work", tasksThat(g.Count, "is", "are"), g.Task)
+// seeFailed returns the list of all failed tasks, or only a part of it if answers would fill its
+// first page. A healthy service can decline thousands of calls.
+func (f *finder) seeFailed(part source.Hearing) remedy {
+	if f.Overview.GetAnswers() > maxListedAnswers {
+		return see("farm task list --state " + part.String())
 	}
-	if g := f.Overview.GetOfDetachedJobs(); g != nil {
-		text += fmt.Sprintf(". Check first: %s to jobs (newest: %s), whose owners may have read "+
-			"the failure and repeated the work", tasksThat(g.Count, "belongs", "belong"), g.Task)
+	return see(listFailed)
+}
+
+// maxListedAnswers is the number of answers among which a person still finds the other failures.
+const maxListedAnswers = 20
+
+// inJob returns the words about the job that has some of the failed tasks, or "".
+func (f *finder) inJob(failed uint64) string {
+	switch n := f.Overview.GetFailedInJob(); {
+	case n == 0:
+		return ""
+	case n >= failed:
+		return " in job " + f.Overview.FailedJob
+	default:
+		return fmt.Sprintf(", %d of them in job %s", n, f.Overview.FailedJob)
 	}
-	return text
 }
 
 // addExample adds a task of the largest group to a problem.

@@ -1,9 +1,6 @@
 package wording
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
 // Somebody who repeats a payment can get a conflict because a new build encodes the same arguments
 // differently. Bare advice to use another ID would then charge the customer twice. So each such
@@ -25,12 +22,4 @@ func Existing(noun, id, state string) string {
 		verb = "was"
 	}
 	return fmt.Sprintf("%s %s exists and %s %s", noun, id, verb, state)
-}
-
-// WithSafeAdvice replaces the bare advice at the end of a conflict's message by AnotherID.
-func WithSafeAdvice(message string) string {
-	if conflict, isBare := strings.CutSuffix(message, bareAdvice); isBare {
-		return conflict + AnotherID
-	}
-	return message
 }

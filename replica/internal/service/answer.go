@@ -46,7 +46,11 @@ func (n *Service) answerTask(c *route.Call, t *api.Task) {
 // show answers a call from the state of this node.
 func (n *Service) show(c *route.Call, view apiconv.View) {
 	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
-	n.store.FSM.View(func(s *scheduler.State) { r = view(s) })
+	now := n.indexTime()
+	n.store.FSM.View(func(s *scheduler.State) {
+		r = view(s)
+		addCautions(r, s, now)
+	})
 	if t := r.GetTask(); t.GetState() == scheduler.Running.String() {
 		t.Progress = n.hub.LastProgress(t.Id)
 	}

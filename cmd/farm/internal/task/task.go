@@ -18,6 +18,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/caution"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -47,7 +48,8 @@ func (a *actions) taskLsCommand() *cli.Command {
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
 			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one. " +
 			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source. " +
-			"If tasks call handlers, a terminal gets the column HANDLER.\n\n" +
+			"If tasks call handlers, a terminal gets the column HANDLER. " +
+			"If facts speak against the retry of a task, the column CAUTIONS has their codes, which \"farm task show\" explains.\n\n" +
 			"Without a filter or --limit, the table on a terminal leaves out the succeeded tasks of jobs, such as batches and folds.",
 		Flags: cmdline.ClientFlags(append(filterFlags(&f),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
@@ -204,6 +206,9 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	}
 	for _, c := range i.Causes {
 		line("cause", c)
+	}
+	for _, code := range i.Cautions {
+		line("caution", code+": "+caution.Text(code, i.RetryRefusal))
 	}
 	if i.Stdout != "" {
 		console.Prefixed(a.io.Out, "stdout     ", console.Visible(i.Stdout))

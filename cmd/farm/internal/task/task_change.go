@@ -28,8 +28,9 @@ type bulkVerb struct {
 	changeSelected           func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
 	changeOne                func(*connect.Connection, context.Context, string) (*tasks.Info, error)
 	changeLoop               loopChange
-	flags                    []cli.Flag // besides those that select tasks
-	inOrder                  bool       // the change of a task can depend on the change of an earlier one
+	flags                    []cli.Flag                     // besides those that select tasks
+	filterFlags              func(*tasks.Filter) []cli.Flag // select tasks only for this verb; can be nil
+	inOrder                  bool                           // the change of a task can depend on the change of an earlier one
 }
 
 func (a *actions) taskRetryCommand() *cli.Command {
@@ -40,7 +41,12 @@ func (a *actions) taskRetryCommand() *cli.Command {
 			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once.\n\n" +
 			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
 			"For any other failed task, check first whether its client has repeated the work: the command warns, but retries it. " +
-			"No selection retries a call of a token with the role call.",
+			"No selection retries a call of a token with the role call.\n\n" +
+			"Look first: \"farm task list --state failed\" shows the cautions of each task, which are the facts that speak against its retry. " +
+			"The command counts them on standard error.",
+		filterFlags: func(f *tasks.Filter) []cli.Flag {
+			return []cli.Flag{&cli.BoolFlag{Name: "without-cautions", Usage: "leave out the selected tasks that have a caution", Destination: &f.WithoutCautions}}
+		},
 		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: refuseRetryOfLoop, inOrder: true})
 }
 
@@ -51,9 +57,6 @@ func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f
 	return func(yield func(string, error) bool) {
 		var answers tasks.RetriedAnswers
 		conn.RetryAllCounting(ctx, f, &answers)(yield)
-		if n := answers.Repeated; n > 0 {
-			a.io.Message("repeated %d %s whose failure a client may have acted on; --state unheard leaves out such tasks", n, console.Plural(n, "task"))
-		}
 		if n := answers.Final; n > 0 {
 			a.io.Message("left out %d %s with a final answer", n, console.Plural(n, "call"))
 		}
@@ -109,6 +112,9 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
 		stateFlag(b.stateUsage(), &f.State, b.states...))
 	flags = append(flags, b.flags...)
+	if b.filterFlags != nil {
+		flags = append(flags, b.filterFlags(&f)...)
+	}
 	return &cli.Command{
 		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
 		Description: b.description + "\n\n" +
@@ -122,6 +128,8 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				return cmdline.UsageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
 			case !many && f.State != "":
 				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
+			case !many && f.WithoutCautions:
+				return cmdline.UsageErrorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				ctx = a.io.WithRemarks(ctx)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
+	"farm/internal/work/caution"
 	"farm/tasks"
 )
 
@@ -39,6 +41,14 @@ func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 	if showsSources {
 		head = slices.Insert(head, sourceColumn, "SOURCE")
 	}
+	showsCautions := slices.ContainsFunc(list, func(i *tasks.Info) bool { return len(i.Cautions) > 0 })
+	cautionColumn := len(head)
+	if a.io.OutTerm {
+		cautionColumn = slices.Index(head, "STATE") + 1
+	}
+	if showsCautions {
+		head = slices.Insert(head, cautionColumn, "CAUTIONS")
+	}
 	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
 	for _, i := range list {
 		if asJSON {
@@ -57,12 +67,27 @@ func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 		if showsSources {
 			row = slices.Insert(row, sourceColumn, any(i.Source))
 		}
+		if showsCautions {
+			row = slices.Insert(row, cautionColumn, any(strings.Join(i.Cautions, ",")))
+		}
 		t.Row(row...)
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()
 	}
+	if !asJSON && showsCautions {
+		a.explainCautions(list)
+	}
 	return nil
+}
+
+// explainCautions says what the codes in a table mean.
+func (a *actions) explainCautions(list []*tasks.Info) {
+	var listed caution.Tally
+	for _, i := range list {
+		listed.Add(i.Cautions)
+	}
+	a.io.Message("listed %v", &listed)
 }
 
 func succeededInJob(i *tasks.Info) bool { return i.Job != "" && i.State == tasks.Succeeded }

@@ -1,0 +1,71 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/caution"
+	"farm/internal/work/remark"
+	"farm/internal/work/source"
+	"farm/tasks/internal/conn"
+)
+
+// errNoCautions means that a selection cannot leave out the tasks with cautions.
+var errNoCautions = fmt.Errorf("the cautions of tasks are unknown: %w", conn.ErrOlderFarm)
+
+// lacksCautions reports whether a task comes from a leader that derives no cautions.
+func lacksCautions(t *api.Task) bool {
+	isParked := State(t.GetState()) == Failed || State(t.GetState()) == Cancelled
+	return isParked && t.GetCautions() == nil
+}
+
+// knownCautions returns the cautions of a task, which can be nil. A leader of an earlier release
+// reveals two of them in other fields.
+func knownCautions(t *api.Task) (codes []string) {
+	if !lacksCautions(t) {
+		return t.GetCautions().GetCodes()
+	}
+	if t.GetHeard() {
+		codes = append(codes, caution.Seen)
+	}
+	if isEarly(t) && !source.Named(t.GetSource()).KeepsStart() {
+		codes = append(codes, caution.Early)
+	}
+	return codes
+}
+
+// searchWithoutCautions answers a search for Filter.WithoutCautions. Cautions change with the time
+// and with other records, so no index has them, and even a count must read the tasks.
+func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
+	if q.Count {
+		q.Count, q.List.Limit = false, maxPage
+	}
+	page, err := c.askIndex(ctx, q)
+	if err != nil || page == nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(page.Tasks, lacksCautions) {
+		return nil, errNoCautions
+	}
+	page.Examined = max(page.Examined, uint64(len(page.Tasks)))
+	page.Tasks = slices.DeleteFunc(page.Tasks, func(t *api.Task) bool { return len(t.GetCautions().GetCodes()) > 0 })
+	page.Count = uint64(len(page.Tasks))
+	return page, nil
+}
+
+// remarkOnCautions names the cautions that a task had before its retry. The task can be nil.
+func remarkOnCautions(ctx context.Context, before *api.Task) {
+	for _, code := range knownCautions(before) {
+		switch code {
+		case caution.Refused: // that concerned only selections
+		case caution.Early:
+			start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
+			remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", before.Id, start))
+		default:
+			remark.Tell(ctx, fmt.Sprintf("task %s runs again, although %s", before.Id, caution.Text(code, "")))
+		}
+	}
+}
