@@ -310,16 +310,16 @@ func minMaxFloat(isMin, small bool, nregs rtype.Pointer, at []regs, dst int32) {
 // compileNilCheck emits the panic for a method with a value receiver that is called through a nil
 // pointer.
 func (f *funcCompiler) compileNilCheck(args []ssa.Value, dst regs) {
-	p, ty, m := f.operand(args[0]), f.operand(args[1]), f.operand(args[2])
+	p := f.operand(args[0])
+	notNil := f.emit(instr{op: opIfNotNil, b: p.ptr * 8})
+	ty, m := f.operand(args[1]), f.operand(args[2])
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		v := *rtype.At[rtype.Pointer](pregs, p.ptr*8)
-		if v == nil {
-			name := stringAtOffsets(pregs, nregs, ty.ptr*8, ty.num*8)
-			short := name[strings.LastIndexByte(name, '.')+1:]
-			panic(runtimeError("value method " + name + "." + stringAtOffsets(pregs, nregs, m.ptr*8, m.num*8) + " called using nil *" + short + " pointer"))
-		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = v
+		name := stringAt(pregs, nregs, ty)
+		short := name[strings.LastIndexByte(name, '.')+1:]
+		panic(runtimeError("value method " + name + "." + stringAt(pregs, nregs, m) + " called using nil *" + short + " pointer"))
 	})
+	f.setLabel(notNil)
+	f.emitMove(dst, p, regs{ptr: 1})
 }
 
 // runtimeError is an error with the same text as an error of the Go runtime.

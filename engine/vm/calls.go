@@ -67,6 +67,16 @@ func (s *invokeSite) findCached(word rtype.Pointer) *invokeTarget {
 	return nil
 }
 
+// findUncached returns the method for a type word that is not in the list.
+func (s *invokeSite) findUncached(m *Machine, word rtype.Pointer) *invokeTarget {
+	if x, ok := s.overflow.Load(word); ok {
+		return x.(*invokeTarget)
+	}
+	x := m.resolveMethod(s, word)
+	s.remember(x)
+	return x
+}
+
 // remember adds a method to the cache.
 func (s *invokeSite) remember(x *invokeTarget) {
 	old := s.cached.Load()
@@ -175,29 +185,6 @@ func (f *funcCompiler) compileNativeCall(c *funcCode, out regs) {
 	})
 }
 
-// compileDirectCall emits the call of a native function that reads its arguments from their present
-// registers. It reports whether the VM supports such a call for the type of the function.
-func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
-	fn, ok := x.Value.(*ssa.Function)
-	if !ok || fn.Blocks != nil {
-		return false
-	}
-	v := f.machine.nativeFuncValue(fn)
-	if !v.IsValid() || !v.CanInterface() {
-		return false
-	}
-	direct := directCallerOf(v.Interface())
-	if direct == nil {
-		return false
-	}
-	var args []regs
-	for _, a := range x.Args {
-		args = append(args, f.operand(a))
-	}
-	f.emitGoFunc(direct(args, dst))
-	return true
-}
-
 // compileDeferOrGo emits a deferred call or the start of a goroutine. find returns the function to
 // call and the size of the receiver, which it must store after the arguments.
 func (f *funcCompiler) compileDeferOrGo(mode callMode, stack ssa.Value, out, args regs, find func(t *thread, pregs, nregs rtype.Pointer) (target, regs)) {
@@ -266,7 +253,9 @@ func (t *thread) funcTarget(ft *vmType, p rtype.Pointer) target {
 		}
 	}
 	sig := ft.goType.Underlying().(*types.Signature)
-	c := &funcCode{machine: t.machine, native: t.machine.nativeCaller(rtype.Value(ft.runtimeType, rtype.PointerTo(&p)), sig, nil), isAdapter: rtype.IsAdapter(p)}
+	stored := p // the address of p itself would move it to the heap in each call
+	native := t.machine.nativeCaller(rtype.Value(ft.runtimeType, rtype.PointerTo(&stored)), sig, nil)
+	c := &funcCode{machine: t.machine, native: native, isAdapter: rtype.IsAdapter(p)}
 	c.ready.Store(true)
 	return target{code: c}
 }
@@ -279,12 +268,8 @@ func (t *thread) methodTarget(s *invokeSite, w, pregs, nregs rtype.Pointer) (tar
 		panicNilDereference()
 	}
 	x := s.findCached(word)
-	if more, ok := s.overflow.Load(word); x == nil && ok {
-		x = more.(*invokeTarget)
-	}
 	if x == nil {
-		x = t.machine.resolveMethod(s, word)
-		s.remember(x)
+		x = s.findUncached(t.machine, word)
 	}
 	p := rtype.Add(pregs, int(s.argSize.ptr)*8)
 	switch {

@@ -246,7 +246,9 @@ func (f *funcCompiler) finish() {
 	c.instrs = slices.Insert(c.instrs, 0, f.prologue...)
 	c.origins = slices.Insert(c.origins, 0, make([]origin, shift)...)
 	c.frameSize = f.frameSize
-	canGain := f.order.hasLoop() || len(f.reserved) > 0
+	// The loop around a short method or function literal is often in a library or an iterator.
+	isCallback := (f.fn.Parent() != nil || c.recvShape != nil) && len(c.instrs) <= maxInlinedInstrs
+	canGain := f.order.hasLoop() || len(f.reserved) > 0 || isCallback
 	if f.optimizes && canGain && c.frameSize.ptr+c.frameSize.num <= maxOptimizedRegisters {
 		optimize(c)
 	}

@@ -1,184 +1,105 @@
 package vm
 
 import (
-	"bytes"
-	"math"
-	"strings"
+	"go/types"
+	"reflect"
+
+	"golang.org/x/tools/go/ssa"
 
 	"farm/engine/vm/rtype"
 )
 
-// directCaller returns a function that calls one native function without package reflect. args
-// contains the registers of the arguments, beginning with the receiver. The results go to the
-// registers that begin at dst.
-type directCaller func(args []regs, dst regs) nativeFunc
+// A direct call passes registers of the VM to a native function without package reflect. It works
+// for each function whose arguments and results fit into the registers of the processor. Arrays and
+// very long lists of parameters do not.
 
-// argRegisters returns the registers of arguments that are in the order of a call: one after the
-// other, the receiver last. The returned slice begins with the receiver.
-func argRegisters(params []*shape, recv *shape) []regs {
-	var out []regs
-	at := regs{}
-	for _, s := range params {
-		out = append(out, at)
+func operandAt(at regs, s *shape) rtype.Operand {
+	return rtype.Operand{Ptr: at.ptr, Num: at.num, Ptrs: s.size.ptr, Nums: s.size.num}
+}
+
+// operandsFrom locates values that follow each other. It also returns the registers after them.
+func operandsFrom(at regs, shapes []*shape) (list []rtype.Operand, end regs) {
+	for _, s := range shapes {
+		list = append(list, operandAt(at, s))
 		at = at.plus(s.size)
 	}
+	return list, at
+}
+
+// callSignature returns the signature of the function type ft for operands in the registers of a
+// call, or nil if ft allows no direct call. recv is the shape of the receiver, or nil. The receiver
+// is the first parameter of ft, but its registers come after the other arguments.
+func callSignature(ft reflect.Type, recv *shape, params, results []*shape) *rtype.Signature {
+	in, end := operandsFrom(regs{}, params)
 	if recv != nil {
-		out = append([]regs{at}, out...)
+		in = append([]rtype.Operand{operandAt(end, recv)}, in...)
 	}
-	return out
+	out, _ := operandsFrom(regs{}, results)
+	return rtype.NewSignature(ft, in, out)
 }
 
-// directCallerOf returns the directCaller for a function of a common type. It returns nil for other
-// types.
-func directCallerOf(fn any) directCaller {
-	switch f := fn.(type) {
-	case func(float64) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setFloat(nregs, dst, f(floatAt(nregs, a[0]))) }
-		}
-	case func(float64, float64) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				setFloat(nregs, dst, f(floatAt(nregs, a[0]), floatAt(nregs, a[1])))
-			}
-		}
-	case func(string) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setString(pregs, nregs, dst, f(stringAt(pregs, nregs, a[0])))
-			}
-		}
-	case func(string, string) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setString(pregs, nregs, dst, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
-			}
-		}
-	case func(string, string) bool:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setBool(nregs, dst.num*8, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
-			}
-		}
-	case func(string, string) int:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setInt(nregs, dst, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
-			}
-		}
-	case func(int) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) { setString(pregs, nregs, dst, f(intAt(nregs, a[0]))) }
-		}
-	case func(rune) bool:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setBool(nregs, dst.num*8, f(rune(intAt(nregs, a[0])))) }
-		}
-	case func(rune) rune:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setInt(nregs, dst, int(f(rune(intAt(nregs, a[0]))))) }
-		}
-	case func(string) (int, error):
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				n, err := f(stringAt(pregs, nregs, a[0]))
-				setInt(nregs, dst, n)
-				setError(pregs, dst.ptr, err)
-			}
-		}
+// valueSignature returns the signature for values of a function type, or nil if there is none.
+func (m *Machine) valueSignature(ft *vmType) *rtype.Signature {
+	if known := ft.signature.Load(); known != nil {
+		return *known
 	}
-	if direct := directNumbersCaller(fn); direct != nil {
-		return direct
-	}
-	return directMethodCaller(fn)
+	sig := ft.goType.Underlying().(*types.Signature)
+	s := callSignature(ft.reflectType, nil, m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results()))
+	ft.signature.Store(&s)
+	return s
 }
 
-// directMethodCaller does the same for methods of types that build text.
-func directMethodCaller(fn any) directCaller {
-	switch f := fn.(type) {
-	case func(*strings.Builder, string) (int, error):
-		return stringWriter(f)
-	case func(*bytes.Buffer, string) (int, error):
-		return stringWriter(f)
-	case func(*strings.Builder, byte) error:
-		return byteWriter(f)
-	case func(*bytes.Buffer, byte) error:
-		return byteWriter(f)
-	case func(*strings.Builder, rune) (int, error):
-		return runeWriter(f)
-	case func(*bytes.Buffer, rune) (int, error):
-		return runeWriter(f)
-	case func(*strings.Builder) string:
-		return stringGetter(f)
-	case func(*bytes.Buffer) string:
-		return stringGetter(f)
-	case func(*strings.Builder) int:
-		return lengthGetter(f)
-	case func(*bytes.Buffer) int:
-		return lengthGetter(f)
+// compileDirectCall emits the call of a native function that reads its arguments from their present
+// registers. It reports whether the type of the function allows such a call.
+func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
+	fn, ok := x.Value.(*ssa.Function)
+	if !ok || fn.Blocks != nil {
+		return false
 	}
-	return nil
-}
-
-func stringWriter[T any](f func(*T, string) (int, error)) directCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, s := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), stringAt(pregs, nregs, s))
-			setInt(nregs, dst, n)
-			setError(pregs, dst.ptr, err)
+	v := f.machine.nativeFuncValue(fn)
+	if !v.IsValid() || !v.CanInterface() {
+		return false
+	}
+	if typed := typedCallerOf(v.Interface()); typed != nil {
+		var args []regs
+		for _, a := range x.Args {
+			args = append(args, f.operand(a))
 		}
+		f.emitGoFunc(typed(args, dst))
+		return true
 	}
-}
-
-func byteWriter[T any](f func(*T, byte) error) directCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, c := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setError(pregs, dst.ptr, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), byte(intAt(nregs, c))))
-		}
+	var shapes []*shape
+	for _, a := range x.Args {
+		shapes = append(shapes, f.shapeOf(a))
 	}
-}
-
-func runeWriter[T any](f func(*T, rune) (int, error)) directCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, c := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), rune(intAt(nregs, c)))
-			setInt(nregs, dst, n)
-			setError(pregs, dst.ptr, err)
-		}
+	// The method operand emits instructions, so the check uses provisional registers.
+	args, _ := operandsFrom(regs{}, shapes)
+	results, _ := operandsFrom(dst, f.machine.tupleShapes(fn.Signature.Results()))
+	if rtype.NewSignature(v.Type(), args, results) == nil {
+		return false
 	}
-}
-
-func stringGetter[T any](f func(*T) string) directCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setString(pregs, nregs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, a[0].ptr*8))))
-		}
+	for i, a := range x.Args {
+		args[i] = operandAt(f.operand(a), shapes[i])
 	}
+	s, word := rtype.NewSignature(v.Type(), args, results), rtype.PointerWord(v)
+	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
+		s.Call(word, pregs, nregs)
+		t.checkStop() // the native function may have called back, and the run may have ended meanwhile
+	})
+	return true
 }
 
-func lengthGetter[T any](f func(*T) int) directCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setInt(nregs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, a[0].ptr*8))))
-		}
+// callNativeValue executes opCallValue directly if its function is native. It reports whether it has.
+func (t *thread) callNativeValue(c *funcCode, i *instr, pregs, nregs rtype.Pointer) bool {
+	fn := *rtype.At[rtype.Pointer](pregs, i.c)
+	if fn == nil || rtype.FuncOf(fn) != nil {
+		return false
 	}
-}
-
-func stringAt(pregs, nregs rtype.Pointer, at regs) string {
-	return stringAtOffsets(pregs, nregs, at.ptr*8, at.num*8)
-}
-
-func intAt(nregs rtype.Pointer, at regs) int { return int(*rtype.At[int64](nregs, at.num*8)) }
-
-func setInt(nregs rtype.Pointer, at regs, v int) { *rtype.At[int64](nregs, at.num*8) = int64(v) }
-
-func floatAt(nregs rtype.Pointer, at regs) float64 {
-	return math.Float64frombits(*rtype.At[uint64](nregs, at.num*8))
-}
-
-func setFloat(nregs rtype.Pointer, at regs, v float64) {
-	*rtype.At[uint64](nregs, at.num*8) = math.Float64bits(v)
+	s := t.machine.valueSignature(c.types[i.d])
+	if s == nil {
+		return false
+	}
+	s.Call(fn, rtype.Add(pregs, int(i.a)*8), rtype.Add(nregs, int(i.b)*8))
+	t.checkStop()
+	return true
 }

@@ -42,8 +42,8 @@
 //     which rewrites finished instructions; operands.go and origins.go describe these for it
 //   - bytecode.go and interpreter.go: the instructions and their execution
 //   - panics.go, deadlock.go and mapraces.go: panics, deadlocks and unsynchronised maps
-//   - nativecalls.go, directcalls.go, numericcalls.go and funcvalues.go: calls between the program
-//     and native code
+//   - nativecalls.go, directcalls.go, typedcalls.go, numericcalls.go, callbacks.go and
+//     funcvalues.go: calls between the program and native code
 //   - intrinsics.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions that the VM
 //     replaces by its own
 //

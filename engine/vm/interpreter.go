@@ -1056,6 +1056,9 @@ func (t *thread) callDynamic(c *funcCode, i *instr, pregs, nregs rtype.Pointer) 
 	t.checkStop()
 	var callee target
 	if i.op == opCallValue {
+		if t.callNativeValue(c, i, pregs, nregs) {
+			return false
+		}
 		callee = t.funcTarget(c.types[i.d], *rtype.At[rtype.Pointer](pregs, i.c))
 	} else {
 		callee, _ = t.methodTarget(c.invokeSites[i.c], rtype.Add(pregs, int(i.d)), rtype.Add(pregs, int(i.a)*8), rtype.Add(nregs, int(i.b)*8))

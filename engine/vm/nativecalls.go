@@ -3,8 +3,6 @@ package vm
 import (
 	"go/types"
 	"reflect"
-	"runtime"
-	"strings"
 	"text/template/parse"
 
 	"golang.org/x/tools/go/ssa"
@@ -90,6 +88,9 @@ func (m *Machine) nativeMethodCode(rt reflect.Type, name string, sig *types.Sign
 	}
 	c := &funcCode{machine: m, native: m.methodIntrinsic(rt, name)}
 	if c.native == nil {
+		if onAddress, ok := reflect.PointerTo(rt).MethodByName(name); ok && recv.boxed {
+			x, recv = onAddress, scalarShape(scalarPtr) // the box is the address of the receiver
+		}
 		c.native = m.nativeCaller(x.Func, sig, recv)
 	}
 	c.ready.Store(true)
@@ -108,12 +109,16 @@ func (m *Machine) methodIntrinsic(rt reflect.Type, name string) nativeFunc {
 	return nil
 }
 
-// nativeCaller returns a function that calls fn with package reflect, or directly if its type is
-// common. recv is the shape of the receiver, which comes after the other arguments, or nil for a
-// function.
+// nativeCaller returns a function that calls fn directly if its type allows that, and else with
+// package reflect. recv is the shape of the receiver, which comes after the other arguments, or
+// nil for a function.
 func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *shape) nativeFunc {
 	params, results := m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
 	ft := fn.Type()
+	if s := callSignature(ft, recv, params, results); s != nil {
+		word := rtype.PointerWord(fn)
+		return func(_ *thread, pregs, nregs rtype.Pointer) { s.Call(word, pregs, nregs) }
+	}
 	first := 0
 	if recv != nil {
 		first = 1
@@ -121,11 +126,6 @@ func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *sha
 	call := fn.Call
 	if ft.IsVariadic() {
 		call = fn.CallSlice
-	}
-	if fn.CanInterface() {
-		if direct := directCallerOf(fn.Interface()); direct != nil {
-			return direct(argRegisters(params, recv), regs{})
-		}
 	}
 	return func(_ *thread, pregs, nregs rtype.Pointer) {
 		in := make([]reflect.Value, first+len(params))
@@ -174,133 +174,6 @@ func valueToRegs(s *shape, v reflect.Value, pregs, nregs rtype.Pointer) {
 	s.load(pregs, nregs, p)
 }
 
-// closureBody executes the function values of one VM function when native code calls them.
-type closureBody struct {
-	code        *funcCode
-	resultTypes []reflect.Type
-}
-
-// CallFromGo implements rtype.Caller. The function inForeignGoroutine searches the stack for its
-// name.
-func (b *closureBody) CallFromGo(f *rtype.Func, in []reflect.Value) []reflect.Value {
-	return b.code.machine.callFromGo(target{b.code.compiled(), f}, b.code.fn.Signature, in, nil, nil, b.resultTypes)
-}
-
-// methodBody executes one method of a type of the program when native code calls it.
-type methodBody struct {
-	machine     *Machine
-	method      *types.Selection
-	recvType    types.Type
-	indirect    bool // the first argument is the address of the receiver
-	resultTypes []reflect.Type
-}
-
-// CallFromGo implements rtype.Caller. The function inForeignGoroutine searches the stack for its
-// name.
-func (b *methodBody) CallFromGo(_ *rtype.Func, in []reflect.Value) []reflect.Value {
-	c := b.machine.codeOf(b.machine.prog.MethodValue(b.method)).compiled()
-	s := b.machine.typeOf(b.recvType).shape
-	recv := copyToMemory(in[0])
-	if b.indirect {
-		recv = in[0].UnsafePointer()
-	}
-	return b.machine.callFromGo(target{code: c}, b.method.Obj().(*types.Func).Signature(), in[1:], s, recv, b.resultTypes)
-}
-
-// copyToMemory returns the address of a copy of v.
-func copyToMemory(v reflect.Value) rtype.Pointer {
-	t := rtype.TypeOf(v.Type())
-	p := rtype.New(t)
-	rtype.Value(t, p).Set(v)
-	return p
-}
-
-// callFromGo calls a VM function for native code. The call has a thread of its own.
-func (m *Machine) callFromGo(callee target, sig *types.Signature, in []reflect.Value, recv *shape, recvAt rtype.Pointer, out []reflect.Type) (res []reflect.Value) {
-	r := m.currentRun.Load()
-	if r.stop.Load() {
-		if inForeignGoroutine() {
-			return zeroResults(out)
-		}
-		panic(stopPanic{})
-	}
-	defer func() {
-		switch x := recover().(type) {
-		case nil:
-		case noCallerPanic:
-			res = zeroResults(out)
-		default:
-			panic(x)
-		}
-	}()
-	if m.callbacks.Add(1) > int64(m.limits.Callbacks) {
-		m.callbacks.Add(-1)
-		r.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
-		panic(stopPanic{})
-	}
-	defer m.callbacks.Add(-1)
-	t := m.threads.Get().(*thread)
-	t.isCallback, t.run, t.callbackPanic = true, r, m.callbackPanics.take()
-	t.ensureRegisters(int(callee.code.paramSize.ptr)+1, int(callee.code.paramSize.num)+1) // an empty last argument has an address too
-	at := regs{}
-	put := func(s *shape, mem rtype.Pointer) {
-		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
-		s.load(pregs, nregs, mem)
-		at = at.plus(s.size)
-	}
-	for i, s := range m.tupleShapes(sig.Params()) {
-		put(s, copyToMemory(in[i]))
-	}
-	if recv != nil {
-		put(recv, recvAt)
-	}
-	t.call(callee)
-	at = regs{}
-	for i, s := range m.tupleShapes(sig.Results()) {
-		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
-		res = append(res, valueFromRegs(out[i], s, pregs, nregs, regs{}))
-		at = at.plus(s.size)
-	}
-	t.release()
-	return res
-}
-
-// noCallerPanic is the panic value that returns from a thread to callFromGo if no caller could
-// recover the original panic. The panic has already become the error of the run.
-type noCallerPanic struct{}
-
-// zeroResults returns zero values as the results of a function that did not return.
-func zeroResults(out []reflect.Type) []reflect.Value {
-	res := make([]reflect.Value, len(out))
-	for i, t := range out {
-		res[i] = reflect.Zero(t)
-	}
-	return res
-}
-
-// inForeignGoroutine reports whether native code has started this goroutine. For example, a
-// parallel algorithm does so for the function that it receives. A panic that leaves such a
-// goroutine would end the process. The function inspects the stack, which is slow, so only failed
-// calls use it.
-func inForeignGoroutine() bool {
-	pcs := make([]uintptr, 256)
-	n := runtime.Callers(2, pcs)
-	for n == len(pcs) {
-		pcs = make([]uintptr, 4*len(pcs))
-		n = runtime.Callers(2, pcs)
-	}
-	outermost := ""
-	frames := runtime.CallersFrames(pcs[:n])
-	for more := n > 0; more; {
-		var f runtime.Frame
-		f, more = frames.Next()
-		if strings.HasPrefix(f.Function, "farm/engine/vm.") {
-			outermost = f.Function
-		}
-	}
-	return strings.HasSuffix(outermost, ".CallFromGo")
-}
-
 // funcValue returns the function value of a function without captured variables.
 func (m *Machine) funcValue(fn *ssa.Function) rtype.Pointer {
 	c := m.codeOf(fn)
@@ -332,7 +205,7 @@ func (m *Machine) funcMaker(sig *types.Signature) *rtype.FuncMaker {
 	if x := t.funcMaker.Load(); x != nil {
 		return x
 	}
-	t.funcMaker.CompareAndSwap(nil, rtype.NewFuncMaker(t.reflectType))
+	t.funcMaker.CompareAndSwap(nil, rtype.NewWordFuncMaker(t.reflectType, m.valueSignature(t)))
 	return t.funcMaker.Load()
 }
 

@@ -24,6 +24,7 @@ type numericCall struct {
 
 var mathOps = map[string]op{
 	"Sqrt": opSqrtF, "Abs": opAbsF, "Float64bits": opMoveN, "Float64frombits": opMoveN,
+	"Float32bits": opMoveN, "Float32frombits": opMoveN,
 }
 
 // numericCallOf returns the operation that calls fn. It returns false if there is none.
@@ -176,9 +177,9 @@ func randomInt[R any, N int | int32 | int64 | uint | uint32 | uint64](fn any) nu
 	return nil
 }
 
-// directNumbersCaller returns the directCaller for functions with several numbers as arguments or
+// typedNumbersCaller returns the typedCaller for functions with several numbers as arguments or
 // results, such as math.Sincos and bits.Mul64. It returns nil for other types.
-func directNumbersCaller(fn any) directCaller {
+func typedNumbersCaller(fn any) typedCaller {
 	word := func(nregs rtype.Pointer, at regs) uint64 { return *rtype.At[uint64](nregs, at.num*8) }
 	switch f := fn.(type) {
 	case func(float64) (float64, float64):

@@ -61,7 +61,9 @@ func (t *thread) ensureRegisters(ptrs, nums int) {
 	limit := t.machine.limits.Registers
 	if ptrs > len(t.ptrs) {
 		t.ptrs, t.registersMoved = enlarged(t.ptrs, ptrs, limit), true
-		t.ptrEnd = min(len(t.ptrs), limit)
+	}
+	if ptrs > t.ptrEnd {
+		t.ptrEnd = min(2*ptrs, len(t.ptrs), limit)
 	}
 	if nums > len(t.nums) {
 		t.nums, t.registersMoved = enlarged(t.nums, nums, limit), true

@@ -13,7 +13,7 @@ type thread struct {
 	run            *run // the run to which the thread belongs
 	ptrs           []rtype.Pointer
 	nums           []uint64
-	ptrEnd, numEnd int      // registers that frames may use without a look at the limit
+	ptrEnd, numEnd int      // registers that frames may use without a call of ensureRegisters
 	charges        []charge // for each frame with flagCharged: the sum of the charges up to it
 	frames         []frame  // the frames above top are zero
 	top            int      // index of the innermost frame, or -1
@@ -70,15 +70,15 @@ type target struct {
 
 // Sizes of a new thread.
 const (
-	initialRegisters = 384 // few, because release clears them after each call
+	initialRegisters = 384
+	initialPtrEnd    = 32 // small, because release clears the pointer registers up to ptrEnd
 	initialFrames    = 32
 )
 
 func newThread(m *Machine, r *run) *thread {
 	t := &thread{machine: m, run: r, frames: make([]frame, min(initialFrames, m.limits.Frames)), top: -1}
 	t.ptrs, t.nums = make([]rtype.Pointer, initialRegisters), make([]uint64, initialRegisters)
-	t.ptrEnd = min(initialRegisters, m.limits.Registers)
-	t.numEnd = t.ptrEnd
+	t.ptrEnd, t.numEnd = min(initialPtrEnd, m.limits.Registers), min(initialRegisters, m.limits.Registers)
 	return t
 }
 
@@ -90,7 +90,12 @@ func (t *thread) release() {
 	if len(t.ptrs) > maxPooledRegisters || len(t.nums) > maxPooledRegisters || len(t.frames) > maxPooledRegisters {
 		return
 	}
-	clear(t.ptrs)
+	limit := t.machine.limits.Registers
+	if t.ptrEnd == limit { // frames may have used registers beyond the limit
+		t.ptrEnd = len(t.ptrs)
+	}
+	clear(t.ptrs[:t.ptrEnd])
+	t.ptrEnd = min(initialPtrEnd, limit)
 	t.run = nil
 	t.machine.threads.Put(t)
 }

@@ -27,8 +27,9 @@ type vmType struct {
 	*shape
 	plain *vmType // the same type in modePlain, if its shape is another one there
 
-	funcMaker atomic.Pointer[rtype.FuncMaker] // makes values of a function type
-	itabs     sync.Map                        // for an interface type: rtype.Type → rtype.Pointer, the itab, or nil if the type does not implement the interface
+	funcMaker atomic.Pointer[rtype.FuncMaker]  // makes values of a function type
+	signature atomic.Pointer[*rtype.Signature] // see valueSignature
+	itabs     sync.Map                         // for an interface type: rtype.Type → rtype.Pointer, the itab, or nil if the type does not implement the interface
 }
 
 // typeTable creates run-time types. recordLocalTypes locks mu; the callers of all other methods must
@@ -283,6 +284,13 @@ func (tt *typeTable) tupleTypes(t *types.Tuple) (out []reflect.Type) {
 	return out
 }
 
+func (tt *typeTable) tupleShapes(t *types.Tuple) (out []*shape) {
+	for v := range t.Variables() {
+		out = append(out, tt.shapeOf(v.Type(), rtype.TypeOf(tt.reflectType(v.Type()))))
+	}
+	return out
+}
+
 // typeString formats a type like package reflect: with the names of packages, but with import paths
 // in type arguments.
 func typeString(t types.Type) string {
@@ -451,12 +459,18 @@ func (tt *typeTable) setMethods(p pendingMethods) {
 func (tt *typeTable) methodFuncs(rt reflect.Type, recv types.Type, sel *types.Selection, sig *types.Signature) (call, direct rtype.Pointer) {
 	out := tt.tupleTypes(sig.Results())
 	fn := func(arg reflect.Type, indirect bool) rtype.Pointer {
+		recvShape := tt.shapeOf(recv, rtype.TypeOf(rt))
+		if indirect {
+			recvShape = scalarShape(scalarPtr)
+		}
 		if arg.Kind() == reflect.Pointer { // all pointers are passed in the same way, and package reflect keeps every function type forever
 			arg = basicTypes[types.UnsafePointer]
 		}
 		in := append([]reflect.Type{arg}, tt.tupleTypes(sig.Params())...)
 		body := &methodBody{machine: tt.machine, method: sel, recvType: recv, indirect: indirect, resultTypes: out}
-		return rtype.NewFuncMaker(reflect.FuncOf(in, out, sig.Variadic())).Make(body, nil, nil).Value()
+		ft := reflect.FuncOf(in, out, sig.Variadic())
+		s := callSignature(ft, recvShape, tt.tupleShapes(sig.Params()), tt.tupleShapes(sig.Results()))
+		return rtype.NewWordFuncMaker(ft, s).Make(body, nil, nil).Value()
 	}
 	if rtype.IsDirectIface(rtype.TypeOf(rt)) {
 		return fn(rt, false), nil

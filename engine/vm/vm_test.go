@@ -138,6 +138,8 @@ func TestCancelEndsAllThatWaits(t *testing.T) {
 		"deferred":   `defer func() { for {} }(); for {}`,
 		"recovers":   `for { func() { defer func() { recover() }(); for {} }() }`,
 		"callback":   `sort.Slice([]int{1, 2, 3}, func(i, j int) bool { for {} })`,
+		"library":    `sort.Find(1, func(int) int { for {} })`,
+		"direct":     `for { time.Unix(0, 0).Unix() }`,
 		"goroutine":  `c := make(chan int); go func() { for {}; c <- 1 }(); <-c`,
 	} {
 		t.Run(name, func(t *testing.T) {

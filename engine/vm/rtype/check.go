@@ -42,6 +42,8 @@ var assumptions = []assumption{
 	{"the components of run-time types", componentsHold},
 	{"interface values", interfacesHold},
 	{"function values", funcValuesHold},
+	{"the registers of calls", callsHold},
+	{"the registers of callbacks", entriesHold},
 	{"run-time errors", errorsHold},
 	{"maps and slices", containersHold},
 	{"types with methods", builtTypesHold},

@@ -10,7 +10,8 @@
 //
 //  1. Pointers are always stored where the garbage collector sees them. That is why pointer
 //     registers and number registers are separate memory, and why a pointer never becomes a number
-//     and then a pointer again.
+//     and then a pointer again. Only a Signature holds pointers in the registers of the processor
+//     as numbers, and explains why that is safe.
 //  2. Memory that a program can access has a run-time type that describes it exactly. Each write has
 //     the width of the scalar, and pointers are written as pointers, so that the Go compiler adds
 //     write barriers.

@@ -12,7 +12,7 @@ type Caller interface {
 }
 
 // Func is a function value of the VM. Native code can call it like any Go function, because its
-// memory begins like a function value of reflect.MakeFunc.
+// memory begins like a function value of reflect.MakeFunc, or with wordEntryCode.
 type Func struct {
 	head     makeFuncValue
 	callback callbackClosure
@@ -25,7 +25,7 @@ type Func struct {
 // makeFuncValue has the layout of the function values that reflect.MakeFunc returns.
 type makeFuncValue struct {
 	code   uintptr
-	stack  unsafe.Pointer
+	stack  unsafe.Pointer // after wordEntryCode: the *Signature
 	argLen uintptr
 	regs   [2]uint8
 	typ    unsafe.Pointer
@@ -39,8 +39,8 @@ type callbackClosure struct {
 }
 
 // makeFuncCode is the address of the machine code that all function values of reflect.MakeFunc
-// share. callbackCode is the same for the closures of newCallback. A function value of the VM must
-// begin with makeFuncCode: the Go runtime verifies this when it inspects the stack.
+// share. callbackCode is the same for the closures of newCallback. A function value that uses
+// package reflect must begin with makeFuncCode: the Go runtime verifies this when it inspects the stack.
 var makeFuncCode, callbackCode = funcCodes()
 
 func funcCodes() (makeFunc, back uintptr) {
@@ -75,7 +75,11 @@ func (f *Func) Value() Pointer { return unsafe.Pointer(f) }
 
 // FuncOf returns the VM function in the function value p, or nil if it contains a native function.
 func FuncOf(p Pointer) *Func {
-	if *(*uintptr)(p) != makeFuncCode {
+	code := *(*uintptr)(p)
+	if code == wordEntryCode {
+		return (*Func)(p)
+	}
+	if code != makeFuncCode {
 		return nil
 	}
 	if back := (*makeFuncValue)(p).fn; back.code == callbackCode {
@@ -98,7 +102,8 @@ func (sampleReceiver) Call() {}
 // defer statement, an adapter and its function count as one call.
 func IsAdapter(p Pointer) bool {
 	pc := *(*uintptr)(p)
-	return pc == makeFuncCode || pc == methodValueCode || pc-firstEntry() < entrySize*maxMethodEntries
+	isMade := pc == makeFuncCode || pc == wordEntryCode
+	return isMade || pc == methodValueCode || pc-firstEntry() < entrySize*maxMethodEntries
 }
 
 // GoroutineID returns the number of the current goroutine. It takes about a microsecond.

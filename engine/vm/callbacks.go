@@ -1,0 +1,225 @@
+package vm
+
+import (
+	"go/types"
+	"reflect"
+	"runtime"
+	"strings"
+	"sync/atomic"
+
+	"farm/engine/vm/rtype"
+)
+
+// A callback is a call from native code into the program. Its operands arrive as registers of the VM
+// (CallWithWords), or as values of package reflect if they do not fit into the registers of the
+// processor (CallFromGo). The function inForeignGoroutine searches the stack for these two names.
+
+// callback has the facts that all calls of one function need.
+type callback struct {
+	code            *funcCode
+	params, results []*shape
+	recv            *shape // nil for a function value
+	indirect        bool   // native code passes the address of the receiver
+	argSize         regs   // registers of the parameters, without the receiver
+	passedSize      regs   // the same, with the receiver or its address
+	resultSize      regs
+	need            regs // registers that must exist before the call
+}
+
+func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape, indirect bool) *callback {
+	b := &callback{code: code.compiled(), recv: recv, indirect: indirect}
+	b.params, b.results = m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
+	_, b.argSize = operandsFrom(regs{}, b.params)
+	_, b.resultSize = operandsFrom(regs{}, b.results)
+	b.passedSize = b.argSize
+	if indirect {
+		b.passedSize.ptr++
+	} else if recv != nil {
+		b.passedSize = b.argSize.plus(recv.size)
+	}
+	// The reserve holds the receiver, and gives an empty last operand an address.
+	b.need = b.argSize.atLeast(b.resultSize).plus(regs{maxValueRegisters + 1, maxValueRegisters + 1})
+	return b
+}
+
+// closureBody executes the function values of one VM function when native code calls them.
+type closureBody struct {
+	code        *funcCode
+	resultTypes []reflect.Type
+	known       atomic.Pointer[callback]
+}
+
+func (b *closureBody) callback() *callback {
+	if b.known.Load() == nil {
+		b.known.Store(b.code.machine.newCallback(b.code, b.code.fn.Signature, nil, false))
+	}
+	return b.known.Load()
+}
+
+// CallFromGo implements rtype.Caller.
+func (b *closureBody) CallFromGo(f *rtype.Func, in []reflect.Value) []reflect.Value {
+	return b.callback().withValues(f, in, b.resultTypes)
+}
+
+// CallWithWords implements rtype.WordCaller.
+func (b *closureBody) CallWithWords(f *rtype.Func, w *rtype.Words) { b.callback().withWords(f, w) }
+
+// methodBody executes one method of a type of the program when native code calls it.
+type methodBody struct {
+	machine     *Machine
+	method      *types.Selection
+	recvType    types.Type
+	indirect    bool // the first argument is the address of the receiver
+	resultTypes []reflect.Type
+	known       atomic.Pointer[callback]
+}
+
+func (b *methodBody) callback() *callback {
+	if m := b.machine; b.known.Load() == nil {
+		code, sig := m.codeOf(m.prog.MethodValue(b.method)), b.method.Obj().(*types.Func).Signature()
+		b.known.Store(m.newCallback(code, sig, m.typeOf(b.recvType).shape, b.indirect))
+	}
+	return b.known.Load()
+}
+
+// CallFromGo implements rtype.Caller.
+func (b *methodBody) CallFromGo(_ *rtype.Func, in []reflect.Value) []reflect.Value {
+	return b.callback().withValues(nil, in, b.resultTypes)
+}
+
+// CallWithWords implements rtype.WordCaller.
+func (b *methodBody) CallWithWords(_ *rtype.Func, w *rtype.Words) { b.callback().withWords(nil, w) }
+
+// withWords calls the function with the arguments in w, and replaces them by the results.
+func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
+	t := b.newThread()
+	for i := range b.passedSize.ptr {
+		t.ptrs[i] = w.Ptrs[i]
+	}
+	for i := range b.passedSize.num {
+		t.nums[i] = w.Nums[i]
+	}
+	if b.indirect {
+		pregs, nregs := t.registersAt(int(b.argSize.ptr), int(b.argSize.num))
+		b.recv.load(pregs, nregs, t.ptrs[b.argSize.ptr])
+	}
+	if !b.call(t, closure) {
+		*w = rtype.Words{}
+		return
+	}
+	for i := range b.resultSize.ptr {
+		w.Ptrs[i] = t.ptrs[i]
+	}
+	for i := range b.resultSize.num {
+		w.Nums[i] = t.nums[i]
+	}
+	t.release()
+}
+
+// withValues calls the function, and returns results of the types out. in begins with the receiver.
+func (b *callback) withValues(closure *rtype.Func, in []reflect.Value, out []reflect.Type) []reflect.Value {
+	t := b.newThread()
+	put := func(s *shape, at regs, mem rtype.Pointer) {
+		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
+		s.load(pregs, nregs, mem)
+	}
+	if b.indirect {
+		put(b.recv, b.argSize, in[0].UnsafePointer())
+	} else if b.recv != nil {
+		put(b.recv, b.argSize, copyToMemory(in[0]))
+	}
+	at := regs{}
+	for i, v := range in[len(in)-len(b.params):] {
+		put(b.params[i], at, copyToMemory(v))
+		at = at.plus(b.params[i].size)
+	}
+	results := make([]reflect.Value, len(out))
+	if !b.call(t, closure) {
+		for i := range results {
+			results[i] = reflect.Zero(out[i])
+		}
+		return results
+	}
+	at = regs{}
+	for i, s := range b.results {
+		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
+		results[i] = valueFromRegs(out[i], s, pregs, nregs, regs{})
+		at = at.plus(s.size)
+	}
+	t.release()
+	return results
+}
+
+// copyToMemory returns the address of a copy of v.
+func copyToMemory(v reflect.Value) rtype.Pointer {
+	t := rtype.TypeOf(v.Type())
+	p := rtype.New(t)
+	rtype.Value(t, p).Set(v)
+	return p
+}
+
+// newThread returns the thread for one call.
+func (b *callback) newThread() *thread {
+	m := b.code.machine
+	t := m.threads.Get().(*thread)
+	t.isCallback, t.run = true, m.currentRun.Load()
+	t.ensureRegisters(int(b.need.ptr), int(b.need.num))
+	return t
+}
+
+// call runs the function, whose arguments are in the first registers of t. It returns false if the
+// function has no results, and native code must get zero values instead of a panic.
+func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
+	m := t.machine
+	if t.run.stop.Load() {
+		if inForeignGoroutine() {
+			return false
+		}
+		panic(stopPanic{})
+	}
+	defer func() {
+		m.callbacks.Add(-1)
+		if returned {
+			return
+		}
+		switch x := recover().(type) {
+		case nil, noCallerPanic:
+		default:
+			panic(x)
+		}
+	}()
+	if m.callbacks.Add(1) > int64(m.limits.Callbacks) {
+		t.run.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
+		panic(stopPanic{})
+	}
+	t.callbackPanic = m.callbackPanics.take()
+	t.call(target{b.code, closure})
+	return true
+}
+
+// noCallerPanic is the panic value that returns from a thread to callback.call if no caller could
+// recover the original panic. The panic has already become the error of the run.
+type noCallerPanic struct{}
+
+// inForeignGoroutine reports whether native code has started this goroutine. For example, a
+// parallel algorithm does so for the function that it receives. A panic that leaves such a
+// goroutine would end the process. The function inspects the stack, which is slow, so only failed
+// calls use it.
+func inForeignGoroutine() bool {
+	pcs := make([]uintptr, 256)
+	n := runtime.Callers(2, pcs)
+	for n == len(pcs) {
+		pcs = make([]uintptr, 4*len(pcs))
+		n = runtime.Callers(2, pcs)
+	}
+	outermost := ""
+	frames := runtime.CallersFrames(pcs[:n])
+	for more := n > 0; more; {
+		var f runtime.Frame
+		f, more = frames.Next()
+		if strings.HasPrefix(f.Function, "farm/engine/vm.") {
+			outermost = f.Function
+		}
+	}
+	return strings.HasSuffix(outermost, ".CallFromGo") || strings.HasSuffix(outermost, ".CallWithWords")
+}

@@ -1,0 +1,80 @@
+package vm_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"farm/engine/vm"
+)
+
+// TestProgramsAsInGo compares the output of the programs in testdata/compared with compiled Go.
+func TestProgramsAsInGo(t *testing.T) {
+	files, err := filepath.Glob("testdata/compared/*.go.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatal("no programs", err)
+	}
+	for _, file := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".go.txt"), func(t *testing.T) {
+			src, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var out output
+			if err := run(t.Context(), t, string(src), vm.MachineLimits{}, &out); err != nil {
+				t.Fatal(err)
+			}
+			got, want := strings.Split(out.String(), "\n"), strings.Split(compiledOutput(t, string(src)), "\n")
+			if len(got) != len(want) {
+				t.Errorf("printed %d lines, want %d", len(got), len(want))
+			}
+			for i := range min(len(got), len(want)) {
+				if got[i] != want[i] {
+					t.Errorf("line %d is %q, want %q", i+1, got[i], want[i])
+				}
+			}
+		})
+	}
+}
+
+// TestFastPathsDoNotAllocate proves that each kind of loop avoids package reflect and the heap.
+func TestFastPathsDoNotAllocate(t *testing.T) {
+	for name, c := range map[string]struct {
+		head, body string
+		allowed    int // allocations in one iteration
+	}{
+		"library": {
+			head: `import ("encoding/binary"; "image"; "time")
+				var b, order, at = make([]byte, 8), binary.ByteOrder(binary.BigEndian), image.NewGray(image.Rect(0, 0, 1, 1)).GrayAt
+				var unix = time.Unix`,
+			body: `binary.LittleEndian.PutUint16(b, 1); order.Uint32(b); at(0, 0); unix(1, 2).Add(3).Sub(time.Time{}).Seconds()`,
+		},
+		"callback": {
+			head: `import "container/heap"
+				type Q []int
+				func (q Q) Len() int { return len(q) }
+				func (q Q) Less(i, j int) bool { return false }
+				func (q Q) Swap(i, j int) {}
+				func (q Q) Push(any) {}
+				func (q Q) Pop() any { return nil }
+				var q heap.Interface = Q{}`,
+			body:    `heap.Init(q)`,
+			allowed: 1, // with the race detector, a sync.Pool drops some threads
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			allocations := func(rounds string) int {
+				src := "package main\n" + c.head + "\nfunc main() { for range " + rounds + " { " + c.body + " } }"
+				return int(testing.AllocsPerRun(1, func() {
+					if err := run(t.Context(), t, src, vm.MachineLimits{}, &output{}); err != nil {
+						t.Fatal(err)
+					}
+				}))
+			}
+			if each := (allocations("10000") - allocations("1") + 5000) / 10000; each > c.allowed {
+				t.Errorf("an iteration makes %d allocations, want at most %d", each, c.allowed)
+			}
+		})
+	}
+}

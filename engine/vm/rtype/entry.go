@@ -1,0 +1,95 @@
+package rtype
+
+import (
+	"reflect"
+	"unsafe"
+)
+
+// Words has the arguments of a call from native code as registers of the VM, and later its results.
+// The operands of the Signature count from the first elements.
+type Words struct {
+	Ptrs [maxIntWords]Pointer
+	Nums [maxIntWords + maxFloatWords]uint64
+}
+
+// WordCaller is a Caller that also works without package reflect.
+type WordCaller interface {
+	Caller
+	// CallWithWords must not keep w, nor store its address: w is on the stack.
+	CallWithWords(f *Func, w *Words)
+}
+
+// NewWordFuncMaker is like NewFuncMaker, but the function values call CallWithWords if possible. s is
+// the signature of t, or nil. The bodies of all function values must be WordCallers.
+func NewWordFuncMaker(t reflect.Type, s *Signature) *FuncMaker {
+	if s == nil || wordEntryCode == 0 {
+		return NewFuncMaker(t)
+	}
+	return &FuncMaker{head: makeFuncValue{code: wordEntryCode, stack: unsafe.Pointer(s)}}
+}
+
+// wordEntryCode is the address of the machine code with which the function values of
+// NewWordFuncMaker begin, or 0 if the processor has none. The code saves the registers of the
+// processor, and calls enterWithWords.
+var wordEntryCode = wordEntry()
+
+// enterWithWords executes a call of f from native code. r has the arguments, and receives the results.
+//
+// The garbage collector does not see the pointers in r. But the runtime stops a goroutine neither in
+// machine code nor in a function that cannot split the stack. So the function must call nothing but
+// the body, and must hold all pointers in w during that call.
+//
+//go:nosplit
+//go:norace
+//go:nocheckptr
+func enterWithWords(f *Func, r *processorRegisters) { //nolint:unused // machine code calls it
+	var w Words
+	s := (*Signature)(f.head.stack)
+	for i, x := range s.args.ints {
+		switch unused := x.unused & 63; {
+		case x.bank == pointerBank:
+			w.Ptrs[x.offset/8] = *(*Pointer)(unsafe.Pointer(&r.ints[i]))
+		case unused == 0:
+			w.Nums[x.offset/8] = r.ints[i]
+		case x.signed:
+			w.Nums[x.offset/8] = uint64(int64(r.ints[i]<<unused) >> unused)
+		default:
+			w.Nums[x.offset/8] = r.ints[i] << unused >> unused
+		}
+	}
+	for i, x := range s.args.floats {
+		w.Nums[x.offset/8] = *(*uint64)(unsafe.Pointer(&r.floats[i])) << (x.unused & 63) >> (x.unused & 63)
+	}
+	body := f.Body.(WordCaller)
+	hidden := uintptr(unsafe.Pointer(&w)) // keeps the compiler from moving w to the heap
+	body.CallWithWords(f, *(**Words)(unsafe.Pointer(&hidden)))
+	for i, x := range s.results.ints {
+		if x.bank == pointerBank {
+			r.ints[i] = uint64(uintptr(w.Ptrs[x.offset/8]))
+		} else {
+			r.ints[i] = w.Nums[x.offset/8]
+		}
+	}
+	for i, x := range s.results.floats {
+		*(*uint64)(unsafe.Pointer(&r.floats[i])) = w.Nums[x.offset/8]
+	}
+}
+
+func (echo) CallWithWords(*Func, *Words) {} // the results have the registers of the arguments
+
+// entriesHold calls a function that returns its arguments in the opposite order.
+func entriesHold() bool {
+	if wordEntryCode == 0 {
+		return true
+	}
+	type reverse func([]int, int8, any, string, *int, float32, complex128) (complex128, float32, *int, string, any, int8, []int)
+	args := []Operand{{0, 0, 1, 2}, {0, 2, 0, 1}, {1, 0, 2, 0}, {3, 3, 1, 1}, {4, 0, 1, 0}, {0, 4, 0, 1}, {0, 5, 0, 2}}
+	results := []Operand{args[6], args[5], args[4], args[3], args[2], args[1], args[0]}
+	t := reflect.TypeFor[reverse]()
+	f := NewWordFuncMaker(t, NewSignature(t, args, results)).Make(echo{}, nil, nil)
+	p := f.Value()
+	z, x, address, text, v, n, list := (*As[reverse](PointerTo(&p)))([]int{7}, -1, "v", "text", &zero, 1.5, 2+3i)
+	numbersHold := z == 2+3i && x == 1.5 && n == -1
+	pointersHold := address == &zero && text == "text" && v == "v"
+	return FuncOf(p) == f && numbersHold && pointersHold && list[0] == 7
+}

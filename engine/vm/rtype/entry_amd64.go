@@ -1,0 +1,4 @@
+package rtype
+
+// wordEntry returns the address of the machine code that calls enterWithWords.
+func wordEntry() uintptr

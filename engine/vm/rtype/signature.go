@@ -1,0 +1,220 @@
+package rtype
+
+import (
+	"math"
+	"reflect"
+	"unsafe"
+)
+
+// Compiled Go splits arguments and results into words, and passes these in the registers of the
+// processor: floating-point numbers in one series, and everything else in another. For example,
+// func(s string, x float64, p *T) uses the first three integer registers and the first
+// floating-point register. The VM splits its values in the same way. So one list of moves, a
+// Signature, turns a call of the VM into a native call.
+
+// The numbers of processor registers that a Signature may use. amd64 and arm64 have at least as many.
+const (
+	maxIntWords   = 9
+	maxFloatWords = 8
+)
+
+// Operand locates an argument or a result in the registers of the VM.
+type Operand struct {
+	Ptr, Num   int32 // the first pointer register and the first number register
+	Ptrs, Nums int32 // the numbers of registers
+}
+
+// Signature maps the arguments and results of a function type to registers of the VM.
+type Signature struct {
+	args, results wordList
+	// Most functions have few operands and no floating-point numbers, and Call takes a shorter way.
+	isShort   bool
+	shortArgs [shortWords]wordPlace // the unused ones name the first pointer register
+}
+
+// shortWords is the greatest number of words in the arguments, or the results, of a short signature.
+const shortWords = 5
+
+// wordList has the words of all arguments or all results, in the order of the processor's registers.
+type wordList struct{ ints, floats []wordPlace }
+
+// wordPlace is the register of the VM that corresponds to one register of the processor.
+type wordPlace struct {
+	offset int32 // in bytes
+	bank   uint8
+	unused uint8 // the number of high bits that compiled code leaves undefined
+	signed bool
+}
+
+// The values of wordPlace.bank.
+const (
+	pointerBank = iota
+	numberBank
+)
+
+// processorRegisters has the contents of the processor's registers. The garbage collector does not
+// see the pointers in it.
+type processorRegisters struct {
+	ints   [maxIntWords]uint64
+	floats [maxFloatWords]float64
+}
+
+// NewSignature returns the signature of the function type t. It returns nil if compiled code passes
+// an operand in memory, or if the registers of an operand do not match its type.
+func NewSignature(t reflect.Type, args, results []Operand) *Signature {
+	s := &Signature{}
+	for i, o := range args {
+		if !s.args.addOperand(t.In(i), o) {
+			return nil
+		}
+	}
+	for i, o := range results {
+		if !s.results.addOperand(t.Out(i), o) {
+			return nil
+		}
+	}
+	s.isShort = s.args.isShort() && s.results.isShort()
+	copy(s.shortArgs[:], s.args.ints)
+	return s
+}
+
+func (l *wordList) isShort() bool { return len(l.ints) <= shortWords && len(l.floats) == 0 }
+
+func (l *wordList) addOperand(t reflect.Type, o Operand) bool {
+	// A callee may save its arguments in the frame of Call, which has one word for each register.
+	// Only a struct that ends with an empty field needs more.
+	if t.Size() > 8*uintptr(o.Ptrs+o.Nums) || !l.add(t, &o) {
+		return false
+	}
+	usesAll := o.Ptrs == 0 && o.Nums == 0
+	return usesAll && len(l.ints) <= maxIntWords && len(l.floats) <= maxFloatWords
+}
+
+// add appends the words of a value, and removes their registers from the beginning of rest.
+func (l *wordList) add(t reflect.Type, rest *Operand) bool {
+	switch t.Kind() {
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if !l.add(t.Field(i).Type, rest) {
+				return false
+			}
+		}
+	case reflect.Array:
+		return t.Len() == 0
+	case reflect.Pointer, reflect.UnsafePointer, reflect.Map, reflect.Chan, reflect.Func:
+		l.ints = append(l.ints, rest.takePointer())
+	case reflect.Interface:
+		l.ints = append(l.ints, rest.takePointer(), rest.takePointer())
+	case reflect.String:
+		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(8, false))
+	case reflect.Slice:
+		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(8, false), rest.takeNumber(8, false))
+	case reflect.Float32, reflect.Float64:
+		l.floats = append(l.floats, rest.takeNumber(t.Size(), false))
+	case reflect.Complex64, reflect.Complex128:
+		l.floats = append(l.floats, rest.takeNumber(t.Size()/2, false), rest.takeNumber(t.Size()/2, false))
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		l.ints = append(l.ints, rest.takeNumber(t.Size(), true))
+	default:
+		l.ints = append(l.ints, rest.takeNumber(t.Size(), false))
+	}
+	return true
+}
+
+func (o *Operand) takePointer() wordPlace {
+	o.Ptr++
+	o.Ptrs--
+	return wordPlace{offset: (o.Ptr - 1) * 8, bank: pointerBank}
+}
+
+func (o *Operand) takeNumber(size uintptr, signed bool) wordPlace {
+	o.Num++
+	o.Nums--
+	return wordPlace{offset: (o.Num - 1) * 8, bank: numberBank, unused: uint8(64 - 8*size), signed: signed}
+}
+
+// anyFunc uses all registers that a Signature may use. A function with fewer arguments ignores the
+// others, so each function with a Signature can be called as an anyFunc.
+type anyFunc func(a, b, c, d, e, f, g, h, i uint64, s, t, u, v, w, x, y, z float64) (
+	_, _, _, _, _, _, _, _, _ uint64, _, _, _, _, _, _, _, _ float64)
+
+// shortFunc is like anyFunc, for short signatures.
+type shortFunc func(a, b, c, d, e uint64) (_, _, _, _, _ uint64)
+
+// Call calls the function value fn, which must not be nil. ptrs and nums are the addresses of the
+// registers from which the operands count.
+//
+// Returned pointers are plain numbers until Call has stored them. The garbage collector still finds
+// them, because Call calls nothing in that time: the runtime can then stop the goroutine only with a
+// signal, after which it treats every word of the interrupted frame as a possible pointer. So the
+// second half of Call must remain free of calls, also in builds without inlining or with checks.
+//
+//go:norace
+//go:nocheckptr
+func (s *Signature) Call(fn, ptrs, nums Pointer) {
+	var r processorRegisters
+	n, f := &r.ints, &r.floats
+	banks := [2]Pointer{pointerBank: ptrs, numberBank: nums}
+	if a := &s.shortArgs; s.isShort {
+		n[0], n[1], n[2], n[3], n[4] = (*(*shortFunc)(unsafe.Pointer(&fn)))(
+			a[0].load(&banks), a[1].load(&banks), a[2].load(&banks), a[3].load(&banks), a[4].load(&banks))
+	} else {
+		for i := range s.args.ints {
+			n[i] = s.args.ints[i].load(&banks)
+		}
+		for i, w := range s.args.floats {
+			f[i] = *(*float64)(unsafe.Add(nums, w.offset))
+		}
+		n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7], n[8], f[0], f[1], f[2], f[3], f[4], f[5], f[6], f[7] =
+			(*(*anyFunc)(unsafe.Pointer(&fn)))(
+				n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7], n[8], f[0], f[1], f[2], f[3], f[4], f[5], f[6], f[7])
+	}
+	for i, w := range s.results.ints {
+		switch unused := w.unused & 63; {
+		case w.bank == pointerBank:
+			*(*Pointer)(unsafe.Add(ptrs, w.offset)) = *(*Pointer)(unsafe.Pointer(&n[i]))
+		case w.signed:
+			*(*int64)(unsafe.Add(nums, w.offset)) = int64(n[i]<<unused) >> unused
+		default:
+			*(*uint64)(unsafe.Add(nums, w.offset)) = n[i] << unused >> unused
+		}
+	}
+	for i, w := range s.results.floats {
+		*(*uint64)(unsafe.Add(nums, w.offset)) = *(*uint64)(unsafe.Pointer(&f[i])) << (w.unused & 63) >> (w.unused & 63)
+	}
+}
+
+// load returns the contents of a register of the VM. The register keeps a pointer alive.
+//
+//go:nocheckptr
+func (w *wordPlace) load(banks *[2]Pointer) uint64 {
+	return *(*uint64)(unsafe.Add(banks[w.bank&1], w.offset))
+}
+
+// sampleCall has operands of all kinds, and uses all registers of a Signature.
+type sampleCall func(a int8, x float32, s []int, c [0]int, z, y, w complex128, v any, t string, u float64, b bool) (
+	float32, string, int16, complex128, any)
+
+// callsHold checks that compiled code passes arguments and results as a Signature expects.
+func callsHold() bool {
+	args := []Operand{
+		{0, 0, 0, 1}, {0, 1, 0, 1}, {0, 2, 1, 2}, {}, {0, 4, 0, 2}, {0, 6, 0, 2}, {0, 8, 0, 2},
+		{1, 0, 2, 0}, {3, 10, 1, 1}, {0, 11, 0, 1}, {0, 12, 0, 1},
+	}
+	results := []Operand{{0, 0, 0, 1}, {0, 1, 1, 1}, {0, 2, 0, 1}, {0, 3, 0, 2}, {1, 0, 2, 0}}
+	var fn sampleCall = func(a int8, x float32, s []int, _ [0]int, z, y, w complex128, v any, t string, u float64, b bool) (
+		float32, string, int16, complex128, any) {
+		if !b {
+			return 0, "", 0, 0, nil
+		}
+		return x + float32(u), t[1:], int16(s[1]) - int16(a), z + y + w, v
+	}
+	typ, data := InterfaceWords("v")
+	bits := math.Float64bits
+	ptrs := []Pointer{SliceData([]int{0, 1}), typ, data, StringData("abc")}
+	nums := []uint64{3, uint64(math.Float32bits(1)), 2, 2, bits(1), bits(2), bits(4), bits(8), bits(16), bits(32), 3, bits(0.5), 1}
+	s := NewSignature(reflect.TypeFor[sampleCall](), args, results)
+	s.Call(PointerWord(reflect.ValueOf(fn)), SliceData(ptrs), SliceData(nums))
+	want := [5]uint64{uint64(math.Float32bits(1.5)), 2, math.MaxUint64 - 1, bits(21), bits(42)}
+	return [5]uint64(nums) == want && String(ptrs[0], 2) == "bc" && Interface(ptrs[1], ptrs[2]) == "v"
+}
