@@ -46,10 +46,12 @@ type invokeTarget struct {
 type recvKind uint8
 
 const (
-	recvOther   recvKind = iota // all other cases, and native methods
-	recvPointer                 // the receiver is the data word of the interface
-	recvNumber                  // the receiver is one number of 64 bits in memory
-	recvEmpty                   // the receiver needs no registers
+	recvOther        recvKind = iota // all other cases, and native methods
+	recvPointer                      // the receiver is the data word of the interface
+	recvNumber                       // the receiver is one number of 64 bits in memory
+	recvEmpty                        // the receiver needs no registers
+	recvWords                        // the receiver is several numbers of 64 bits
+	recvPointerFirst                 // the receiver is a string or a slice
 )
 
 // maxCachedTargets is the number of types that a site compares one by one.
@@ -320,6 +322,10 @@ func (x *invokeTarget) receiverKind() recvKind {
 		return recvEmpty
 	case len(x.shape.scalars) == 1 && x.shape.scalars[0].kind == scalar64 && x.shape.scalars[0].offset == 0:
 		return recvNumber
+	case x.shape.isWords():
+		return recvWords
+	case len(x.shape.scalars) == 1 && (x.shape.scalars[0].kind == scalarStr || x.shape.scalars[0].kind == scalarSlice):
+		return recvPointerFirst
 	}
 	return recvOther
 }

@@ -62,6 +62,11 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 			body:    `heap.Init(q)`,
 			allowed: 1, // with the race detector, a sync.Pool drops some threads
 		},
+		"closure": {
+			head: `func each(yield func(int) bool) { for i := range 3 { yield(i) } }
+				var n, walk, visit = 0, each, func(i int) bool { n += i; return true }`,
+			body: `walk(visit)`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allocations := func(rounds string) int {

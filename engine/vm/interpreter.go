@@ -840,6 +840,15 @@ next:
 					*rtype.At[rtype.Pointer](pregs, i.e) = w[1]
 				case recvNumber:
 					*rtype.At[uint64](nregs, (i.b+s.argSize.num)*8) = *rtype.As[uint64](w[1])
+				case recvPointerFirst:
+					*rtype.At[rtype.Pointer](pregs, i.e) = *rtype.As[rtype.Pointer](w[1])
+					for k := range x.shape.size.num {
+						*rtype.At[uint64](nregs, (i.b+s.argSize.num+k)*8) = *rtype.At[uint64](w[1], 8+k*8)
+					}
+				case recvWords:
+					for k := range x.shape.size.num {
+						*rtype.At[uint64](nregs, (i.b+s.argSize.num+k)*8) = *rtype.At[uint64](w[1], k*8)
+					}
 				case recvEmpty:
 				default:
 					goto dynamicCall
@@ -848,7 +857,33 @@ next:
 				goto enterCallee
 			}
 		case opCallValue:
-			goto dynamicCall
+			{
+				value := *rtype.At[rtype.Pointer](pregs, i.c)
+				if value == nil {
+					goto dynamicCall
+				}
+				fn := rtype.FuncOf(value)
+				if fn == nil {
+					goto dynamicCall
+				}
+				body, ok := fn.Body.(*closureBody)
+				if !ok || !body.code.ready.Load() || body.code.native != nil {
+					goto dynamicCall
+				}
+				callee = body.code
+				f := &t.frames[t.top]
+				if f.firstPtr+int(i.a)+callee.needPtrs > t.ptrEnd || f.firstNum+int(i.b)+callee.needNums > t.numEnd {
+					goto dynamicCall
+				}
+				captured := rtype.Add(pregs, int(i.a+callee.paramSize.ptr)*8)
+				for k, p := range fn.Ptrs {
+					*rtype.As[rtype.Pointer](rtype.Add(captured, k*8)) = p
+				}
+				for k, n := range fn.Nums {
+					*rtype.At[uint64](nregs, (i.b+callee.paramSize.num+int32(k))*8) = n
+				}
+				goto enterCallee
+			}
 		case opReturn:
 			f := &t.frames[t.top]
 			if f.flags != 0 {
@@ -940,7 +975,7 @@ enterCallee: // call callee, whose arguments are in place
 		pregs, nregs = rtype.PointerTo(&t.ptrs[p]), rtype.PointerTo(&t.nums[n])
 		goto next
 	}
-dynamicCall: // call a function value, or a method that is not in the cache
+dynamicCall: // call a function value or a method in the general way
 	t.pc = rtype.Address(ip)
 	if t.callDynamic(c, rtype.As[instr](ip), pregs, nregs) {
 		goto enterFrame
