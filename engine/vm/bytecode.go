@@ -275,7 +275,8 @@ type funcCode struct {
 	isWrapper    bool // whether package ssa made the function only to call another one
 	isAdapter    bool // whether this native function only calls another function, which may be a VM function
 
-	fallback atomic.Pointer[fallback] // nil until a stack with this function reaches its limit
+	isWideRecursion bool                     // the function may call itself, and optimisations have enlarged its frame
+	fallback        atomic.Pointer[fallback] // nil until a stack with this function is deep or reaches its limit
 
 	// Operands that do not fit into an instruction, which contains their indexes.
 	nums        []uint64

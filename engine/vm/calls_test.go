@@ -67,6 +67,13 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 				var n, walk, visit = 0, each, func(i int) bool { n += i; return true }`,
 			body: `walk(visit)`,
 		},
+		"recursion": {
+			head: `type V struct{ x, y float64 }
+				func (a V) plus(b V) V { return V{a.x + b.x, a.y + b.y} }
+				func (a *V) grow() { a.x *= 2 }
+				func walk(v V, n int) V { if v.grow(); n == 0 { return v }; return walk(v.plus(V{1, 2}), n-1) }`,
+			body: `walk(V{}, 3)`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allocations := func(rounds string) int {

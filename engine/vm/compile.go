@@ -65,6 +65,7 @@ type plan struct {
 	callRegs, resultRegs map[ssa.Value]regs
 
 	optimizes      bool                              // see mayOptimize
+	recursive      bool                              // see mayRecurse
 	ownsConstants  bool                              // each constant gets registers of its own, so it can leave the loop of a caller
 	frameless      map[*ssa.Call]func(*funcCompiler) // emits a call that needs no frame
 	reserved       map[ssa.Value]bool                // see reserve
@@ -83,8 +84,9 @@ func newPlan(fn *ssa.Function, mode compileMode) *plan {
 // makePlan fills in the plan.
 func (f *funcCompiler) makePlan() {
 	f.optimizes = f.mode != modePlain && mayOptimize(f.fn, f.order)
-	if f.optimizes && f.mode == modeFast && !mayRecurse(f.fn) {
-		f.spareRegisters, f.ownsConstants = maxExtraRegisters, isSmall(f.fn)
+	if f.optimizes && f.mode == modeFast {
+		f.recursive = mayRecurse(f.fn)
+		f.spareRegisters, f.ownsConstants = maxExtraRegisters, !f.recursive && isSmall(f.fn)
 	}
 	for _, b := range f.fn.Blocks {
 		f.markFused(b)
@@ -245,7 +247,7 @@ func (f *funcCompiler) finish() {
 	c.recoverIndex += shift
 	c.instrs = slices.Insert(c.instrs, 0, f.prologue...)
 	c.origins = slices.Insert(c.origins, 0, make([]origin, shift)...)
-	c.frameSize = f.frameSize
+	c.frameSize, c.isWideRecursion = f.frameSize, f.recursive && len(f.reserved) > 0
 	// The loop around a short method or function literal is often in a library or an iterator.
 	isCallback := (f.fn.Parent() != nil || c.recvShape != nil) && len(c.instrs) <= maxInlinedInstrs
 	canGain := f.order.hasLoop() || len(f.reserved) > 0 || isCallback

@@ -24,9 +24,9 @@ func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
 	return f.reserved[v]
 }
 
-// mayRecurse reports whether fn leads to a call that could be a call of fn. Such a function keeps
-// its small frame, so that a deep recursion stays fast. The answer is an estimate, which misses
-// callbacks, so no limit depends on it.
+// mayRecurse reports whether fn leads to a call that could be a call of fn. Such a function
+// returns to a small frame in a deep stack; see deepStack. The answer is an estimate, which misses
+// callbacks, so no limit depends on it. It is also true if fn leads to very many functions.
 func mayRecurse(fn *ssa.Function) bool {
 	reached := []*ssa.Function{fn}
 	for i := 0; i < len(reached); i++ {
@@ -91,9 +91,9 @@ func (f *funcCompiler) planCall(x *ssa.Call) {
 		f.frameless[x] = func(f *funcCompiler) { f.compileNumericCall(x, call) }
 		return
 	}
-	// Only a function that leads to few others has spare registers. That bounds the depth of the
-	// following compilation, which compiles the callee's callees in turn.
-	if f.spareRegisters == 0 || !isSmall(fn) {
+	// The callee must lead to few other functions. That bounds the depth of the following
+	// compilation, which compiles the callee's callees in turn.
+	if f.spareRegisters == 0 || !isSmall(fn) || (f.recursive && mayRecurse(fn)) {
 		return
 	}
 	callee := f.machine.codeOf(fn)

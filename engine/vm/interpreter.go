@@ -958,10 +958,15 @@ enterCallee: // call callee, whose arguments are in place
 		i := rtype.As[instr](ip)
 		f := &t.frames[t.top]
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
+		if t.top >= deepStack && callee.isWideRecursion {
+			compact := callee.fallback.Load()
+			if compact == nil {
+				goto prepareCallee
+			}
+			callee = compact.code
+		}
 		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || t.top+2 > len(t.frames) { // !t.hasRoom
-			t.pc = rtype.Address(ip)
-			t.pushCallee(target{code: callee}, p, n)
-			goto enterFrame
+			goto prepareCallee
 		}
 		f.pc = int(rtype.Address(ip)-c.base) + instrSize
 		pan := f.deferPanic
@@ -974,6 +979,13 @@ enterCallee: // call callee, whose arguments are in place
 		c, ip = callee, callee.start
 		pregs, nregs = rtype.PointerTo(&t.ptrs[p]), rtype.PointerTo(&t.nums[n])
 		goto next
+	}
+prepareCallee: // the same, if the callee needs more registers or other code
+	{
+		i, f := rtype.As[instr](ip), &t.frames[t.top]
+		t.pc = rtype.Address(ip)
+		t.pushCallee(target{code: callee}, f.firstPtr+int(i.a), f.firstNum+int(i.b))
+		goto enterFrame
 	}
 dynamicCall: // call a function value or a method in the general way
 	t.pc = rtype.Address(ip)

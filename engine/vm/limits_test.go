@@ -122,6 +122,30 @@ func main() { visit(0, true) }`
 	}
 }
 
+// With inlined calls, each frame of visit would have more than 500 registers.
+func TestDeepRecursionKeepsSmallFrames(t *testing.T) {
+	const depth = 20_000
+	for name, call := range map[string]string{"direct": "visit(n-1)", "closure": "again(n-1)"} {
+		src := `package main
+var again func(int) int
+func mix(n int) int { var a [24]int; a[n%24] = n; return a[3] }
+func visit(n int) int { if n < 0 { ` + strings.Repeat("mix(n); ", 20) + ` }; if n == 0 { return 0 }; return ` + call + ` + 1 }
+func main() { again = visit; println(visit(` + strconv.Itoa(depth) + `)) }`
+		var before, after runtime.MemStats
+		var out output
+		m, pkg := load(t, src, vm.MachineLimits{}, &out)
+		runtime.ReadMemStats(&before)
+		err := m.RunMain(t.Context(), pkg)
+		runtime.ReadMemStats(&after)
+		if err != nil || out.String() != strconv.Itoa(depth)+"\n" {
+			t.Fatalf("%s: printed %q, %v", name, out.String(), err)
+		}
+		if each := (after.TotalAlloc - before.TotalAlloc) / depth; each > 2500 {
+			t.Errorf("%s: each level takes %d bytes", name, each)
+		}
+	}
+}
+
 // numbered joins n copies of a text, in which # becomes the number of the copy.
 func numbered(n int, text string) string {
 	var b strings.Builder

@@ -16,6 +16,10 @@ package vm
 // are arguments and results too, so the compact code must keep them in registers. Such a value has
 // up to maxValueRegisters registers for a charge of one, which makes ten times the limit at worst.
 
+// deepStack is the number of frames from which recursive functions run their compact code. A ray
+// tracer thus gets inlined vectors, while a search through a million nodes keeps its small frames.
+const deepStack = 512
+
 // fallback has the facts about a function that a stack needs beyond its limit.
 type fallback struct {
 	code   *funcCode // the function in modeCompact

@@ -127,6 +127,9 @@ func (t *thread) placeArguments(d *deferred) (p, n int) {
 // push adds a frame for a call whose arguments begin at registers p and n.
 func (t *thread) push(callee target, p, n int) *frame {
 	c := callee.code
+	if t.top >= deepStack && c.isWideRecursion {
+		c = c.ensureFallback().code
+	}
 	if !t.hasRoom(c, p, n) {
 		c = t.makeRoom(c, p, n)
 	}
