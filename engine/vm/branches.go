@@ -85,7 +85,7 @@ func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 	yes, no := b.Succs[0], b.Succs[1]
 	cond := f.condition(x.Cond)
 	turn := here != b // the condition is repeated at the end of the loop
-	stays := turn && f.order.isBackEdge(here, yes)
+	stays := f.order.isBackEdge(here, yes)
 	switch {
 	case stays && !f.edgeMoves(b, yes), !(turn && f.order.isBackEdge(here, no)) && f.edgeMoves(b, no) && !f.edgeMoves(b, yes):
 		f.jumpTo(cond(true), yes)

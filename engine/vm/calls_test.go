@@ -74,6 +74,13 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 				func walk(v V, n int) V { if v.grow(); n == 0 { return v }; return walk(v.plus(V{1, 2}), n-1) }`,
 			body: `walk(V{}, 3)`,
 		},
+		"array": {
+			head: `type M [3][3]float64
+				func (a M) plus(b M) (c M) { for i := range 3 { for j := range 3 { c[i][j] = a[i][j] + b[i][j] } }; return }
+				var sum, one M`,
+			body:    `sum = sum.plus(one)`,
+			allowed: 1,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allocations := func(rounds string) int {

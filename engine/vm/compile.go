@@ -69,6 +69,7 @@ type plan struct {
 	ownsConstants  bool                              // each constant gets registers of its own, so it can leave the loop of a caller
 	frameless      map[*ssa.Call]func(*funcCompiler) // emits a call that needs no frame
 	reserved       map[ssa.Value]bool                // see reserve
+	sharesBox      map[ssa.Instruction]bool          // variables, stores and loads that need no copy; see boxes.go
 	spareRegisters int32
 }
 
@@ -77,7 +78,7 @@ func newPlan(fn *ssa.Function, mode compileMode) *plan {
 		mode:  mode,
 		order: orderBlocks(fn), fused: map[ssa.Instruction]bool{}, fusedFloats: map[ssa.Value]fusedFloat{}, groups: map[ssa.Value]*regGroup{},
 		callRegs: map[ssa.Value]regs{}, resultRegs: map[ssa.Value]regs{}, frameless: map[*ssa.Call]func(*funcCompiler){},
-		reserved: map[ssa.Value]bool{},
+		reserved: map[ssa.Value]bool{}, sharesBox: map[ssa.Instruction]bool{},
 	}
 }
 
@@ -90,6 +91,9 @@ func (f *funcCompiler) makePlan() {
 	}
 	for _, b := range f.fn.Blocks {
 		f.markFused(b)
+		if f.optimizes {
+			f.planBoxes(b)
+		}
 	}
 	f.allocateRegisters()
 }

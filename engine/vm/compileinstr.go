@@ -13,6 +13,10 @@ import (
 //
 //nolint:gocyclo // one case for each instruction
 func (f *funcCompiler) compileInstr(in ssa.Instruction) {
+	if f.sharesBox[in] {
+		f.compileSharedBox(in)
+		return
+	}
 	switch x := in.(type) {
 	case *ssa.Alloc:
 		f.emit(instr{op: opNew, a: f.resultOf(x).ptr * 8, b: f.typeIndex(f.typeOf(deref(x.Type())))})

@@ -38,6 +38,7 @@
 //   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: the choice of
 //     instructions and registers
 //   - inline.go: copies of small functions in their callers
+//   - boxes.go: boxed values that need no copy
 //   - optimize.go with the passes combine.go, propagate.go, locals.go and hoist.go: the optimiser,
 //     which rewrites finished instructions; operands.go and origins.go describe these for it
 //   - bytecode.go and interpreter.go: the instructions and their execution
