@@ -42,7 +42,7 @@ var needed = map[string][]string{
 	"nodes derive the cautions of a task when it is read":         {"scheduler.State.Cautions", "replica/apiconv.Cautions"},
 	"the vm calls native code without reflection, and only package rtype may be unsafe": {
 		"engine/vm/rtype.Operand", "engine/vm/rtype.Signature", "engine/vm/rtype.NewSignature",
-		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker",
+		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker", "engine/vm/rtype.IsUsualFunc",
 	},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",

@@ -83,6 +83,11 @@ func (f *funcCompiler) edgeMoves(from, to *ssa.BasicBlock) bool {
 func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 	b := x.Block()
 	yes, no := b.Succs[0], b.Succs[1]
+	if f.optimizes && f.alwaysHolds(x.Cond) {
+		f.emitPhis(b, yes)
+		f.continueWith(here, yes)
+		return
+	}
 	cond := f.condition(x.Cond)
 	turn := here != b // the condition is repeated at the end of the loop
 	stays := f.order.isBackEdge(here, yes)
@@ -103,6 +108,17 @@ func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 		f.emitPhis(b, no)
 		f.continueWith(here, no)
 	}
+}
+
+// alwaysHolds reports whether a condition is like "0 < 3", with which "for range 3" begins.
+func (f *funcCompiler) alwaysHolds(cond ssa.Value) bool {
+	c, ok := cond.(*ssa.BinOp)
+	if !ok || c.Op != token.LSS {
+		return false
+	}
+	x, knowsX := f.smallConst(c.X)
+	y, knowsY := f.smallConst(c.Y)
+	return knowsX && knowsY && x == 0 && y > 0
 }
 
 // continueWith emits a jump to a block, unless it is the next one.

@@ -58,6 +58,8 @@ const (
 	opStoreIface // type word P b, data word P b+8
 	opStoreBoxed // the value of type types[d] at the address P b
 
+	opStoreCaptured // the captured variable at the address P a = K b; it has 64 bits
+
 	opNew       // P a = new(types[b])
 	opFieldAddr // P a = P b + K c; panics if P b is nil
 
@@ -217,6 +219,7 @@ const (
 	opIfNormNotLt
 	opIfNil
 	opIfNotNil
+	opIfCaptured // the captured variable at the address P b != 0; it has 64 bits
 	// An addition and a jump that tests its result: N b = N e + K c (opAddK…) or N b = N e + N c.
 	opAddKIfLt  // N b < N d
 	opAddKIfLe  // N b <= N d

@@ -3,6 +3,8 @@ package vm
 import (
 	"math"
 	"slices"
+
+	"golang.org/x/tools/go/ssa"
 )
 
 // maxDistance is the greatest number of nodes between two instructions that combine merges.
@@ -238,4 +240,32 @@ func (o *optimizer) fuseElementProducts() {
 			sum.op = opLabel // emits nothing
 		}
 	}
+}
+
+// fuseCapturedFlags merges the test of a captured variable against zero, and the store of a constant
+// to such a variable. The body of a loop over an iterator is a closure that keeps its state in this
+// way, with one test and two stores for each element. Other passes do not understand the results.
+func (o *optimizer) fuseCapturedFlags() {
+	for at := 1; at < len(o.nodes); at++ {
+		first, second := o.nodes[at-1], o.nodes[at]
+		var both instr
+		switch {
+		case first.op == opConstInt32 && second.op == opStore64 && isCaptured(second.variable):
+			both = instr{op: opStoreCaptured, a: second.a, b: first.b}
+		case first.op == opLoad64 && second.op == opIfNeK && second.c == 0 && isCaptured(first.variable):
+			both = instr{op: opIfCaptured, b: first.b}
+		default:
+			continue
+		}
+		if first.a == second.b && o.isLastUse(second, numReg(first.a)) {
+			second.set(both)
+			first.op = opLabel // emits nothing
+		}
+	}
+}
+
+// isCaptured reports whether a result of plainVariable is a captured variable with a single scalar.
+func isCaptured(variable ssa.Value) bool {
+	x, ok := variable.(*ssa.FreeVar)
+	return ok && sizes.Sizeof(deref(x.Type())) == 8
 }

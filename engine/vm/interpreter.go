@@ -185,6 +185,9 @@ next:
 			rtype.Move(c.types[i.d].runtimeType, rtype.Add(m, int(i.c)), *rtype.At[rtype.Pointer](pregs, i.b))
 			goto afterGoCall
 
+		case opStoreCaptured:
+			*rtype.As[int64](*rtype.At[rtype.Pointer](pregs, i.a)) = int64(i.b)
+
 		case opNew:
 			t.pc = rtype.Address(ip)
 			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
@@ -755,6 +758,10 @@ next:
 			if *rtype.At[rtype.Pointer](pregs, i.b) == nil {
 				goto takeJump
 			}
+		case opIfCaptured:
+			if *rtype.As[uint64](*rtype.At[rtype.Pointer](pregs, i.b)) != 0 {
+				goto takeJump
+			}
 		case opIfNotNil:
 			if *rtype.At[rtype.Pointer](pregs, i.b) != nil {
 				goto takeJump
@@ -859,18 +866,18 @@ next:
 		case opCallValue:
 			{
 				value := *rtype.At[rtype.Pointer](pregs, i.c)
-				if value == nil {
+				if value == nil || !rtype.IsUsualFunc(value) {
 					goto dynamicCall
 				}
-				fn := rtype.FuncOf(value)
-				if fn == nil {
-					goto dynamicCall
-				}
+				fn := rtype.As[rtype.Func](value)
 				body, ok := fn.Body.(*closureBody)
-				if !ok || !body.code.ready.Load() || body.code.native != nil {
+				if !ok {
 					goto dynamicCall
 				}
 				callee = body.code
+				if !callee.ready.Load() || callee.native != nil {
+					goto dynamicCall
+				}
 				f := &t.frames[t.top]
 				if f.firstPtr+int(i.a)+callee.needPtrs > t.ptrEnd || f.firstNum+int(i.b)+callee.needNums > t.numEnd {
 					goto dynamicCall

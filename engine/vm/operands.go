@@ -78,6 +78,7 @@ var opInfos = func() (infos [opCount]opInfo) {
 	add(classStays, "nRn", opRegisterStore)
 
 	add(classStoresNumber, "pn", opStore8, opStore16, opStore32, opStore64)
+	add(classStoresNumber, "p", opStoreCaptured)
 	add(classStoresNumber, "npn", opArrayStore64)
 	add(classStoresNumber, "npnn", opIndexStore8, opIndexStore32, opIndexStore64, opIndexAdd, opIndexAddF)
 	add(classStores, "pp", opStorePtr, opStoreBoxed)
@@ -90,7 +91,7 @@ var opInfos = func() (infos [opCount]opInfo) {
 	add(classJumps, "-nn", opIfEq, opIfNe, opIfLt, opIfLe, opIfLtU, opIfLeU, opIfLtF, opIfLeF,
 		opIfNotLtF, opIfNotLeF)
 	add(classJumps, "-nnnnn", opIfNormLe, opIfNormNotLe, opIfNormLt, opIfNormNotLt)
-	add(classJumps, "-p", opIfNil, opIfNotNil)
+	add(classJumps, "-p", opIfNil, opIfNotNil, opIfCaptured)
 	add(classJumps, "-N-nn", opAddKIfLt, opAddKIfLe)
 	add(classJumps, "-Nnnn", opAddIfLt, opAddIfLe)
 	add(classJumps, "-N--n", opAddKIfLtK, opAddKIfLeK, opAddKIfGtK, opAddKIfGeK)

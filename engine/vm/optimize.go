@@ -129,6 +129,7 @@ func optimize(c *funcCode) {
 	if slices.ContainsFunc(o.nodes, func(n *node) bool { return n.isLoopHead }) {
 		o.fuseElementProducts()
 	}
+	o.fuseCapturedFlags()
 	o.encode()
 }
 

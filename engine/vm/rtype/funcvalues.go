@@ -1,6 +1,7 @@
 package rtype
 
 import (
+	"cmp"
 	"reflect"
 	"runtime"
 	"unsafe"
@@ -86,6 +87,15 @@ func FuncOf(p Pointer) *Func {
 		return back.self
 	}
 	return nil
+}
+
+// usualCode is the machine code with which most function values of the VM begin.
+var usualCode = cmp.Or(wordEntryCode, makeFuncCode)
+
+// IsUsualFunc reports whether the function value p is a *Func that begins with usualCode. Unlike
+// FuncOf, it is short enough for the compiler to inline it into the interpreter.
+func IsUsualFunc(p Pointer) bool {
+	return *(*uintptr)(p) == usualCode && (*makeFuncValue)(p).fn.code == callbackCode
 }
 
 // methodValueCode is the address of the machine code that all method values of package reflect
