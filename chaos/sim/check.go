@@ -411,7 +411,7 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 			c.followCommand(cmd, b)
 		}
 	case *scheduler.Retry:
-		if ok {
+		if ok && c.state.Task(x.ID) != nil { // a task that has failed in a stretch is only removed
 			c.taskRetried(x.ID)
 		}
 	case *scheduler.Return:
@@ -678,6 +678,7 @@ func (c *checker) addTask(k *expectedTask) {
 
 // followEffects updates the checker with the effects of a step.
 func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effects []scheduler.Effect) {
+	c.findStretchedTasks(effects)
 	c.checkRevoked(effects)
 	c.findStepTasks()
 	stale := false
@@ -834,6 +835,9 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 
 // followEnd updates the namespaces, the object and the step of a task that became final.
 func (c *checker) followEnd(k *expectedTask, t *scheduler.TaskRecord) {
+	if k.step.isStretched() { // see checkStretchedLoop
+		return
+	}
 	switch {
 	case c.undoes[k.id] != nil:
 		c.restoreEnded(k)

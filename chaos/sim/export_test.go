@@ -3,7 +3,9 @@ package sim
 var DrawObjects, DrawSteps = drawObjects, drawSteps
 
 // RarestOfSteps returns the lowest count among the events that only steps have.
-func (s *EventCounts) RarestOfSteps() int { return min(s.rounds, s.repaired, s.restored) }
+func (s *EventCounts) RarestOfSteps() int {
+	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped)
+}
 
 // RarestOfMemory returns the lowest count among the events of full farms.
 func (s *EventCounts) RarestOfMemory() int { return min(s.crowdedOut, s.discarded, s.divided) }

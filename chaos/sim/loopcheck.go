@@ -19,6 +19,7 @@ type expectedLoop struct {
 	round   int               // the newest that has begun
 	seen    int               // round of the newest cell; checkLoop lets round follow it
 	left    map[string][]work // of that round by namespace, without empty lists
+	losses  int               // of stretches
 	agreed  bool              // all members vote to stop in that round
 }
 
@@ -79,9 +80,13 @@ func (c *checker) checkLoopOrder(k *expectedTask) {
 
 // checkRemains checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkRemains() {
+	// A message that an undo has kept has an ID that begins with the ID of its cell.
+	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
+		return c.tasks[id].step != nil || !c.tasks[id].isFromOutside
+	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
-		path := key + "/"
-		if slices.ContainsFunc(c.spent, func(id string) bool { return strings.Contains(path, id+"/") }) {
+		isInKey := func(id string) bool { return strings.Contains(key+"/", id+"/") }
+		if slices.ContainsFunc(c.spent, isInKey) && !slices.ContainsFunc(kept, isInKey) {
 			c.w.fail("growth", "the record %q outlasts its task", key)
 		}
 	}

@@ -147,6 +147,9 @@ func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 
 // addStepMessages is addChildren for a task of a step.
 func (c *checker) addStepMessages(k *expectedTask) {
+	if k.step.isStretched() { // see findStretchedTasks
+		return
+	}
 	for _, m := range k.work.messagesIn(k.step.group, k.id) {
 		if t := c.state.Task(m.id); t == nil || t.Namespace != m.namespace {
 			c.w.fail("once", "task %s succeeded, but has not sent %s to %q", k.id, m.id, m.namespace)
@@ -171,7 +174,7 @@ func (c *checker) findStepTasks() {
 			c.w.stats.repaired++
 			c.taskRetried(k.id)
 		}
-		if x.loop != nil && !x.isGivenUp() {
+		if x.loop != nil && !x.isGivenUp() && !x.isStretched() {
 			c.findCells(x)
 		}
 	}
@@ -217,6 +220,8 @@ func (c *checker) checkSteps() {
 	for _, x := range c.allSteps {
 		x.tasks = slices.DeleteFunc(x.tasks, c.forgetIfRemoved)
 		switch {
+		case x.isStretched():
+			c.checkStretchedLoop(x)
 		case x.isGivenUp():
 			if left := slices.Concat(x.unfinished(), x.failures()); len(left) > 0 && !c.hasPendingChanges() {
 				c.w.fail("undo", "task %s can still run, although step %s was undone or removed", left[0].id, x.id)
@@ -233,7 +238,7 @@ func (c *checker) forgetIfRemoved(k *expectedTask) bool {
 		return false
 	}
 	switch x := k.step; {
-	case x.loop != nil && k.final == scheduler.Succeeded:
+	case x.loop != nil && k.final == scheduler.Succeeded, x.isStretched():
 		c.spent = append(c.spent, k.id)
 	case !x.isGivenUp() || k.final == scheduler.Succeeded:
 		c.w.fail("durable", "the %s task %s of step %s does not exist", k.final, k.id, x.id)

@@ -63,6 +63,9 @@ func drawSteps(seed uint64) *Plan {
 	}
 	d.addMemory()
 	d.addLoopInFullFarm()
+	if seed%2 == 0 {
+		d.addStretchedLoop()
+	}
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return d.plan
 }
@@ -139,7 +142,7 @@ func (w *world) injectForSteps(e *Event) {
 	x := w.checker.steps[e.ID]
 	switch {
 	case e.Do == doStep:
-		w.send(openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
+		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
 	case e.Do == doChange:
 		w.send(&scheduler.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
 	case x == nil:
@@ -163,11 +166,14 @@ func cellCommand(step string) *scheduler.Submit {
 	return &scheduler.Submit{Kind: scheduler.Run, Body: codeOf(step).body(), Retries: 1}
 }
 
-func openCommand(id string, group []string, rounds int, resume bool) *scheduler.OpenStep {
+func (w *world) openCommand(id string, group []string, rounds int, resume bool) *scheduler.OpenStep {
 	c := &scheduler.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
 	c.Watched = rounds == 0 && len(group)%2 == 1
 	if rounds > 0 || resume {
 		c.Task = cellCommand(id)
+	}
+	if id == stretchedID && rounds > 0 {
+		c.Task.Body, c.StoreEvery = work{op: opTurn}.body(), int64(w.plan.storeEvery())
 	}
 	return c
 }
@@ -192,7 +198,7 @@ func (w *world) meddle(x *expectedStep, e *Event) {
 
 // repeatLoop sends the command of a loop again.
 func (w *world) repeatLoop(x *expectedStep, resume bool) {
-	w.send(openCommand(x.id, x.group, x.loop.rounds, resume))
+	w.send(w.openCommand(x.id, x.group, x.loop.rounds, resume))
 }
 
 // completeSteps is the part of cleanUp for steps. A loop that has only lacked memory gets no help.

@@ -408,6 +408,8 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Ending, r.Done = api.Ending_FAILURE, 0
 	case x.work.shares():
 		x.reportShared(&report)
+	case x.work.isOfStretchedLoop():
+		k.runInStretchedLoop(x, &report)
 	case x.work.isOfStep():
 		k.runInStep(x, &report)
 	case in.Kind != "":

@@ -75,6 +75,8 @@ type EventCounts struct {
 	rounds   int // of loops
 	repaired int // failed tasks that a resumption has run again
 	restored int // members in which a step was undone
+	stores   int // that have committed several rounds
+	dropped  int // lost stretches
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -119,6 +121,8 @@ func (s *EventCounts) add(o EventCounts) {
 	s.rounds += o.rounds
 	s.repaired += o.repaired
 	s.restored += o.restored
+	s.stores += o.stores
+	s.dropped += o.dropped
 	s.Snapshots += o.Snapshots
 }
 
