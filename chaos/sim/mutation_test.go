@@ -190,9 +190,9 @@ var mutations = []mutation{
 		`if t := s.Task(c.ID); t != nil {`,
 		`if t := s.tasks[c.ID]; t != nil {`}}, []string{"durable", "once"}, "1"},
 	{"a change is applied twice", false, []edit{{"scheduler/task_attempt.go",
-		`		s.change(n, t, &c.Delta)`,
-		`		s.change(n, t, &c.Delta)
-		s.change(n, t, &c.Delta)`}}, []string{"once"}, "1"},
+		`		s.keepChanges(n, t, c)`,
+		`		s.keepChanges(n, t, c)
+		s.keepChanges(n, t, c)`}}, []string{"once"}, "1"},
 	{"tasks of a lost worker are enqueued in map order", true, []edit{{"scheduler/query.go",
 		`	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })`,
 		``}}, []string{"replicas", "once", "blame"}, "15"},
