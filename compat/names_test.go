@@ -44,6 +44,9 @@ var needed = map[string][]string{
 		"engine/vm/rtype.Operand", "engine/vm/rtype.Signature", "engine/vm/rtype.NewSignature",
 		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker", "engine/vm/rtype.IsUsualFunc",
 	},
+	"the process of a worker keeps the rounds of a loop without encoding them": {
+		"namespace/live.Loaded.RunKeeping", "namespace/live.Loaded.EncodeDraft", "namespace/live.Loaded.HasDraft", "namespace/live.ErrDraft",
+	},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

@@ -3,6 +3,7 @@ package worker
 import (
 	"hash/maphash"
 	"maps"
+	"time"
 
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
@@ -15,9 +16,13 @@ import (
 
 // Prepare implements agent.Executor. It returns an idle child, or an execution that reports why none can start.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
+	if a.Keeper() != nil {
+		return e.prepareInKeeper(a)
+	}
 	if c := e.chooseChild(a); c != nil {
 		return c
 	}
+	e.retireAbandoned(time.Now())
 	e.retireIdleIfFull()
 	e.startSpares()
 	if e.startErr != nil && len(e.children)+e.starting == 0 && a.Assign.MayBlameWorker && !e.Closing() {
@@ -57,7 +62,7 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	bestRank := noChild
 	hash := declarationsHash(a)
 	for _, c := range e.children {
-		if c.busy {
+		if c.busy || c.keeps {
 			continue
 		}
 		if c.namespace != nil && c.namespace.Items == nil {
@@ -138,7 +143,7 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 func (c *child) Start(a *attempts.Attempt) {
 	e := c.executor
 	e.Begin(&c.attempt, a, c)
-	req := newRequest(&c.attempt)
+	req := c.newDraftRequest()
 	if a.Namespace == nil {
 		c.namespace = nil
 		req.mode = loadAll
@@ -151,6 +156,7 @@ func (c *child) Start(a *attempts.Attempt) {
 	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
 	e.limitIdleMemory()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), supplement: c.supplement, cpuBefore: c.process.meter.CPU()}
+	cr.inKeeper = a.Keeper() != nil
 	if req.mode != loadAll {
 		cr.held = c.held
 	}

@@ -79,7 +79,7 @@ func (e *liveEngine) update(d delta) error {
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request, e.current.whole = ctx, req, nil
 	resp := e.answer(ctx, req)
-	resp.whole = e.current.whole
+	resp.whole, resp.keeps = e.current.whole, e.namespace.HasDraft()
 	return resp
 }
 
@@ -103,6 +103,8 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		return checkJobCode(req.value)
 	case bindFields:
 		return bindReceiver(req.items, req.value)
+	case encodeDraft:
+		return e.encodeDraft(ctx, req)
 	}
 	if req.set != "" {
 		return e.setVariable(ctx, req)
@@ -137,7 +139,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		}
 	}
 	e.loadedFold = ""
-	res, err := e.runAndWarn(ctx, r, req.receivers)
+	res, err := e.runAndWarn(ctx, r, req)
 	if err != nil {
 		resp := failureResponse(ctx, req, err)
 		resp.retireChild = resp.retireChild || e.namespace.Spent()
@@ -161,11 +163,14 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 }
 
 // runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its namespace.
-func (e *liveEngine) runAndWarn(ctx context.Context, r namespace.Run, receivers []string) (namespace.RunResult, error) {
-	if len(receivers) == 0 {
+func (e *liveEngine) runAndWarn(ctx context.Context, r namespace.Run, req *request) (namespace.RunResult, error) {
+	if req.mayKeep {
+		return e.namespace.RunKeeping(ctx, r)
+	}
+	if len(req.receivers) == 0 {
 		return e.namespace.Run(ctx, r)
 	}
-	warnings := namespace.WatchFields(e.namespace.Items(), receivers)
+	warnings := namespace.WatchFields(e.namespace.Items(), req.receivers)
 	res, err := e.namespace.Run(ctx, r)
 	if err == nil {
 		for _, text := range warnings(e.namespace.Items()) {
@@ -259,6 +264,9 @@ func rerunResponse(req *request, err error) *response {
 		return &response{failure: &outcome.Failure{Kind: outcome.Wait}}
 	}
 	f := &outcome.Failure{Kind: outcome.Incomplete, Message: err.Error()}
+	if errors.Is(err, live.ErrDraft) {
+		return &response{failure: f, mustEncode: true}
+	}
 	if e, ok := errors.AsType[*namespace.MissingValuesError](err); ok {
 		return &response{failure: f, neededValues: e.Items}
 	}

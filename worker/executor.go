@@ -57,6 +57,7 @@ func (e *cellExecutor) Tick(now time.Time) {
 			c.Sample()
 		}
 	}
+	e.retireAbandoned(now)
 	e.retireVacated()
 	e.returnCacheMemory()
 	e.Agent.Unlock()

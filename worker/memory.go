@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/agent/attempts"
@@ -15,6 +16,7 @@ import (
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/internal/work/slow"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -209,7 +211,7 @@ func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 // shrunk a lot. Only the end of a process returns all its memory. The caller must hold the lock.
 func (e *cellExecutor) retireVacated() {
 	for _, c := range slices.Clone(e.children) {
-		if c.supplement == 0 || c.busy {
+		if c.supplement == 0 || c.busy || c.keeps {
 			continue
 		}
 		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.supplement, e.maxSupplement(ns.ItemBytes)) {
@@ -241,7 +243,7 @@ func (c *child) recordLossForMemory() {
 
 // retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
 func (e *cellExecutor) retireIdleIfFull() {
-	if i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy }); i >= 0 && len(e.children) >= e.cfg.MaxChildren {
+	if i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps }); i >= 0 && len(e.children) >= e.cfg.MaxChildren {
 		e.retire(e.children[i])
 	}
 }
@@ -262,22 +264,35 @@ func (e *cellExecutor) limitIdleMemory() {
 		}
 	}
 	for {
-		var largest *child
-		var held, most int64
-		for _, c := range e.children {
-			if c.busy {
-				continue
-			}
-			n := size(c)
-			held += n
-			if n > most {
-				largest, most = c, n
-			}
-		}
+		largest, held := e.largestIdle(size)
 		if largest == nil || held <= free {
 			return
 		}
 		largest.recordLossForMemory()
+		if largest.keeps && !largest.isAbandoned(time.Now()) {
+			largest.namespace.LoseDraft(runner.KeeperEvicted)
+		}
 		e.retire(largest)
 	}
+}
+
+// largestIdle returns the largest idle child or nil, and the size of all idle children. It returns
+// the keeper of a draft only if no other child has a size.
+func (e *cellExecutor) largestIdle(size func(*child) int64) (largest *child, sum int64) {
+	var most int64
+	for _, c := range e.children {
+		if c.busy {
+			continue
+		}
+		n := size(c)
+		sum += n
+		isBetter := n > most
+		if largest != nil && largest.keeps != c.keeps {
+			isBetter = largest.keeps && n > 0
+		}
+		if isBetter {
+			largest, most = c, n
+		}
+	}
+	return largest, sum
 }

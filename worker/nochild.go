@@ -7,10 +7,11 @@ import (
 	"farm/worker/internal/runner"
 )
 
-// childless is the execution of a cell for which no child can start. It only reports that fault.
+// childless is the execution of a cell for which no child can start, or whose child with the draft has ended. It
+// only reports that fault.
 type childless struct {
 	executor *cellExecutor
-	err      error // of the last start
+	err      error
 	attempt  runner.Attempt
 	cancel   context.CancelFunc
 }

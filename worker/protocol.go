@@ -78,7 +78,7 @@ const (
 	loadDelta                   // apply request.delta to the content that the child holds
 )
 
-// requestKind selects the work of a child. All kinds but runAttempt leave its namespace alone.
+// requestKind selects the work of a child. All kinds but runAttempt and encodeDraft leave its namespace alone.
 type requestKind byte
 
 const (
@@ -86,6 +86,7 @@ const (
 	checkSubtask             // check source and call, see sourcecheck.go
 	checkJob                 // answer the api.CheckCode in value, see codecheck.go
 	bindFields               // bind the schema.Receiver in value to items, see methods.go
+	encodeDraft              // respond with the changes that the child has kept, see draft.go
 )
 
 // request asks a child to run an attempt, or to check code.
@@ -98,6 +99,7 @@ type request struct {
 
 	mayPatch    bool // the worker has the large items of the namespace, see patches.go
 	mayRenumber bool // as in api.Assign
+	mayKeep     bool // the changes can stay in the engine, see draft.go
 
 	receivers []string // as in api.Assign
 
@@ -204,7 +206,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
-	b = wire.AppendBool(b, req.mayRenumber)
+	b = wire.AppendBool(wire.AppendBool(b, req.mayRenumber), req.mayKeep)
 	b = frame.AppendStrings(b, req.receivers)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
@@ -235,7 +237,7 @@ func readRequest(body []byte) (*request, error) {
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int()}
 	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
-	req.mayRenumber = r.Bool()
+	req.mayRenumber, req.mayKeep = r.Bool(), r.Bool()
 	req.receivers = frame.ReadStrings(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
@@ -252,6 +254,8 @@ type response struct {
 	held        int64 // see gcpace.Gauge
 	condition   nsimport.Condition
 	whole       []changes.Whole
+	keeps       bool // the child has changes that it has not encoded
+	mustEncode  bool // the code has not started, because it needs these changes encoded
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
 	neededValues  []namespace.ItemName
@@ -274,6 +278,7 @@ type response struct {
 
 func (resp *response) append(b []byte) []byte {
 	b = appendCondition(wire.AppendInt(wire.AppendBool(b, resp.retireChild), resp.allocated), resp.condition)
+	b = wire.AppendBool(wire.AppendBool(b, resp.keeps), resp.mustEncode)
 	b = wire.AppendUint(b, uint64(len(resp.whole)))
 	for _, w := range resp.whole {
 		b = w.Append(b)
@@ -324,6 +329,7 @@ func (resp *response) changedBytes() int {
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
 	resp := &response{retireChild: r.Bool(), allocated: subprocess.ReadBytes(r), condition: readCondition(r)}
+	resp.keeps, resp.mustEncode = r.Bool(), r.Bool()
 	for range min(r.Count(), changes.MaxWholes) {
 		resp.whole = append(resp.whole, changes.ReadWhole(r))
 	}

@@ -36,32 +36,60 @@ const cellSubject = "the cell"
 func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	a := cr.attempt
 	var report attempts.Report
-	if err := e.checkSignals(a, res); err != nil {
-		report = a.ReportError(e.runContext, err, nil)
-	} else if res.shortage != nil && res.interruption == subprocess.NotInterrupted {
-		a.Ran = res.ran
-		report = a.ReportError(e.runContext, res.shortage, res.response.failure)
+	hasEncoded := cr.request.kind == encodeDraft && succeededInChild(res) && !res.exceeded
+	if hasEncoded {
+		report.Changes, a.Reserved = res.response.changes(), res.response.reservedBytes
+		report.Changes.SplitLarge()
 	} else {
-		report = e.buildReport(a, res)
+		report = e.reportOf(cr, res)
 	}
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
 	if res.answered {
 		c.held, c.supplement = res.response.held, res.supplement
+		c.recordKeeping(res)
 	}
 	if res.bloated {
 		c.recordLossForMemory()
 	}
 	e.release(c, res)
-	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
-		a.Unstart() // the child had died while it was idle, and the attempt must not fail for that
-	} else {
+	// The attempt must not fail because the child had died while it was idle, or must encode first.
+	hasNotRun := res.unsent || cr.inKeeper && res.asksToEncode()
+	switch {
+	case hasEncoded:
+		c.passOnEncoded(report.Changes)
+	case hasNotRun && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running:
+		a.Unstart()
+	default:
+		report.Process, report.Kept = c, c.keeps
 		e.report(c, a, report, res)
+	}
+	if c.keeps && c.isAbandoned(time.Now()) {
+		e.retire(c)
 	}
 	c.attempt = runner.Attempt{} // an idle child keeps no output
 	e.Agent.Dispatch()
 	e.startSpares()
+}
+
+// reportOf returns the report for the result of an attempt. It must be called without the lock.
+func (e *cellExecutor) reportOf(cr *childRequest, res result) attempts.Report {
+	a := cr.attempt
+	if err := e.lossOf(cr, res); err != nil {
+		if res.response != nil {
+			a.Reserved = res.response.reservedBytes
+		}
+		return a.ReportError(e.runContext, err, nil)
+	}
+	if err := e.checkSignals(a, res); err != nil {
+		return a.ReportError(e.runContext, err, nil)
+	}
+	if res.shortage != nil && res.interruption == subprocess.NotInterrupted {
+		a.Ran = res.ran
+		return a.ReportError(e.runContext, res.shortage, res.response.failure)
+	}
+	return e.buildReport(a, res)
 }
 
 // checkSignals returns runner.ErrSignalled if somebody has killed the child of an attempt, and the worker stops.
@@ -253,6 +281,7 @@ type childRequest struct {
 	timeout time.Duration
 
 	held, supplement int64           // of the child, for the namespace that it keeps
+	inKeeper         bool            // the child has changes of earlier attempts that the items lack
 	hasStored        bool            // the child has entered gcpace.Storing
 	widest           subprocess.Size // the greatest limit of the child during the request
 

@@ -89,7 +89,10 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 // probably has the results of earlier checks.
 func (e *cellExecutor) chooseChecker() (best *child) {
 	for _, c := range e.children {
-		if !c.busy && (best == nil || best.namespace != nil && c.namespace == nil) {
+		if c.busy || c.keeps { // a check can end its child
+			continue
+		}
+		if best == nil || best.namespace != nil && c.namespace == nil {
 			best = c
 		}
 	}

@@ -19,8 +19,7 @@ const maxStringTime = 3 * time.Second
 // the next run decode changed variables again, so the methods cannot change the namespace. If one of them fails,
 // the display stays as it is.
 func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
-	hasString := func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) }
-	if u == nil || res.JSON == nil || t.run.Call != "" || !t.inst.eng.CompiledSeesMethods() || !slices.ContainsFunc(u.Out, hasString) {
+	if !t.showsTexts(u, res) {
 		return
 	}
 	t.live.opt.Storing.Gauge.BeforeRunning()
@@ -53,4 +52,12 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	if bytes.Equal(display, res.JSON) {
 		res.Display = ""
 	}
+}
+
+// showsTexts reports whether the value of a cell, which can be nil, has methods String for its display.
+func (t *tx) showsTexts(u *unit, res *ns.RunResult) bool {
+	if u == nil || res.JSON == nil || t.run.Call != "" || !t.inst.eng.CompiledSeesMethods() {
+		return false
+	}
+	return slices.ContainsFunc(u.Out, func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) })
 }

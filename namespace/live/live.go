@@ -1,8 +1,8 @@
 // Package live runs cells in live namespaces. A [Loaded] is a namespace that is loaded
 // into an engine. It is not meant for users.
 //
-// A Loaded caches the items of a stored namespace. It can be discarded at any time,
-// because the items contain everything. Run it in a process whose loss is acceptable: a
+// A Loaded caches the items of a stored namespace. Unless it has a draft, it can be discarded at
+// any time, because the items contain everything. Run it in a process whose loss is acceptable: a
 // cell can end the process (see package yaegi). The package uses neither network nor disk.
 // Of the task that runs a cell, it knows only the facts that the cell can ask for.
 //
@@ -18,7 +18,7 @@
 // is used.
 //
 // After a run, a value.Tracker encodes the variables that the code could reach, but of a large variable
-// only the parts that may have changed.
+// only the parts that may have changed. The rounds of a loop can put that off (draft.go).
 package live
 
 import (
@@ -94,6 +94,8 @@ type Loaded struct {
 	guests      guestList                // namespaces that the current run imports
 	condition   nsimport.Condition       // of the last run
 	patches     map[string]changes.Patch // see Patches
+	draft       *draft                   // nil unless the engine has changes that the items lack
+	keeps       bool                     // RunKeeping runs
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -170,6 +172,7 @@ func (c *engineCache) reset() {
 // but not the map itself. If items are damaged, it returns ns.ErrCorrupt and leaves an
 // empty namespace.
 func (l *Loaded) Restore(items ns.Items) error {
+	l.dropDraft()
 	l.items, l.fingerprint, l.env = maps.Clone(items), fingerprintOf(items), nil
 	if l.items == nil {
 		l.items = ns.Items{}
@@ -217,7 +220,8 @@ func (l *Loaded) resolveEnv() error {
 // resolveEnvFor selects an engine and finds the environment of the items for it.
 func (l *Loaded) resolveEnvFor(engine string) error {
 	l.useEngine(engine)
-	if len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed {
+	isFull := len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed
+	if isFull && l.draft == nil {
 		l.reset()
 	}
 	var err error
@@ -306,6 +310,10 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // or the error of ctx.
 func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
+		if l.draft != nil {
+			return ns.RunResult{}, ErrDraft
+		}
+		l.keeps = false
 		return l.runReplacing(ctx, r, asked)
 	}
 	return l.runOnce(ctx, r)
@@ -331,11 +339,17 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err != nil {
 		return ns.RunResult{}, err
 	}
-	inst, err := l.instanceFor(main, call)
+	keeps := l.mayKeep(r, main, call)
+	var inst *instance
+	if l.draft == nil {
+		inst, err = l.instanceFor(main, call)
+	} else {
+		inst, err = l.instanceWithDraft(keeps, main, call)
+	}
 	if err != nil {
 		return ns.RunResult{}, err
 	}
-	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
+	t := &tx{live: l, inst: inst, run: r, keeps: keeps, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
 	res.VotesToStop = t.submissions.votesToStop.Load()
@@ -343,22 +357,31 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err == nil {
 		t.displayTexts(ctx, main, &res)
 	}
-	l.guests.clearVars()
-	if r.Discard || len(l.guests.used) > 0 {
-		t.invalidateVars()
-	} else if err != nil {
-		t.invalidateChanged()
-	}
-	if r.Discard || err != nil {
-		t.releaseInvalid()
-	}
-	if err != nil && t.broken || t.inst.eng.Broken() {
-		l.closeInstance(t.inst)
-	}
+	t.cleanUp(err != nil)
 	if err != nil {
 		return ns.RunResult{}, err
 	}
 	return res, nil
+}
+
+// cleanUp removes from the engine what the next run must not see.
+func (t *tx) cleanUp(failed bool) {
+	l := t.live
+	l.guests.clearVars()
+	if t.run.Discard || len(l.guests.used) > 0 {
+		t.invalidateVars()
+	} else if failed {
+		t.invalidateChanged()
+	}
+	if t.run.Discard || failed {
+		t.releaseInvalid()
+	}
+	if failed && t.broken || t.inst.eng.Broken() {
+		l.closeInstance(t.inst)
+	}
+	if failed && l.draft != nil {
+		l.draft.spoilt = true
+	}
 }
 
 func (l *Loaded) checkRun(r ns.Run) error {
@@ -435,15 +458,7 @@ func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
 // compatibleInstance returns an instance whose declarations do not contradict the units,
 // and moves it to the front of the list.
 func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
-	fits := func(inst *instance) bool {
-		for _, u := range units {
-			if u != nil && !inst.compatible(u.Unit) {
-				return false
-			}
-		}
-		return inst.eng.LoadCount() < maxLoads && inst.fitsGuests(&l.guests)
-	}
-	at := slices.IndexFunc(l.instances, fits)
+	at := slices.IndexFunc(l.instances, func(inst *instance) bool { return l.fits(inst, units) })
 	if at < 0 {
 		if l.engine == ns.EngineVM && vm.FreeMethodEntries() < minMethodsLeft {
 			l.closeInstances() // they hold method entries that the new instance may need
@@ -465,6 +480,16 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 		l.closeInstance(l.instances[maxInstances])
 	}
 	return inst, nil
+}
+
+// fits reports whether an instance can load the units.
+func (l *Loaded) fits(inst *instance, units []*unit) bool {
+	for _, u := range units {
+		if u != nil && !inst.compatible(u.Unit) {
+			return false
+		}
+	}
+	return inst.eng.LoadCount() < maxLoads && inst.fitsGuests(&l.guests)
 }
 
 func (c *engineCache) closeInstance(inst *instance) {

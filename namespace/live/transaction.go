@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -34,6 +35,7 @@ type tx struct {
 	unfit       []string // bystanders whose values do not fit their new types; see leaveUnfit
 	warnings    string   // about them, for a run that commits
 
+	keeps    bool // its changes can stay in the engine, see draft.go
 	literals bool // the delta adds or removes function literals
 	broken   bool // the engine instance must not be used again
 	failed   bool // a unit failed before its end
@@ -80,11 +82,11 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	if err := t.addImported(&res); err != nil || t.run.Discard {
 		return res, err
 	}
-	if err := t.encodeChanges(); err != nil {
-		return res, err
+	if t.keeps && !t.showsTexts(main, &res) { // only decoding can undo what a method String changes
+		t.keep()
+		return res, nil
 	}
-	if err := t.commit(main, call); err != nil {
-		t.invalidateVars() // the tracker counts on the overwrites, which have not happened
+	if err := t.store(main, call); err != nil {
 		return res, err
 	}
 	t.reportOldVars(main)
@@ -93,6 +95,22 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	}
 	res.Delta = t.delta
 	return res, nil
+}
+
+// store encodes and commits the changes of the units, together with the draft.
+func (t *tx) store(units ...*unit) error {
+	if d := t.live.draft; d != nil {
+		maps.Copy(t.touched, d.touched)
+	}
+	if err := t.encodeChanges(); err != nil {
+		return err
+	}
+	if err := t.commit(units...); err != nil {
+		t.invalidateVars() // the tracker counts on the overwrites, which have not happened
+		return err
+	}
+	t.live.draft = nil
+	return nil
 }
 
 // addImported adds the changes of the guests to a result. They cannot be told apart by input, so one

@@ -294,6 +294,7 @@ type Session struct {
 	versions       map[string]uint64 // version of each namespace that the worker has
 	knownJobs      map[string]bool   // jobs whose description the worker has
 	groups         sentGroups
+	loopArgs       loopArgs
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began          map[string]uint32 // attempts in assigned that the worker has begun
 	lastMessage    time.Time         // time of the worker's last message
@@ -552,6 +553,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Step = x.stepPlace(round, position, group)
 		d := s.DraftOf(t)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
+		a.Work = x.loopArgs.lend(d.Cell, a.Work)
 	}
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)

@@ -153,6 +153,12 @@ func (g *Agent) Unstart(a *attempts.Attempt) {
 	g.tracker.Unstart(a, time.Now())
 }
 
+// Encoded is like Unstart, see attempts.Tracker.Encoded.
+func (g *Agent) Encoded(a *attempts.Attempt, keeper attempts.Process, changes attempts.ItemDelta) {
+	g.vacate(a)
+	g.tracker.Encoded(a, keeper, changes, time.Now())
+}
+
 // ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold the
 // lock.
 func (g *Agent) ReturnWaiting() {

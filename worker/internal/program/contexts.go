@@ -79,8 +79,13 @@ func (e *Executor) isCrowded() bool {
 // That is usually the one that has waited longest. But a step calls its namespaces in turn, so the next
 // call needs exactly that process: with 101 namespaces and 100 places, every call would start a
 // process. If the oldest process is still in use, a random small namespace therefore loses its own.
+// The keepers of drafts leave last.
 func (e *Executor) chooseVictim() *process {
-	oldest := e.idle[slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })]
+	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
+	if i < 0 {
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })
+	}
+	oldest := e.idle[i]
 	if !oldest.hasSmallContext() || time.Since(oldest.idleSince) > IdleTime {
 		return oldest
 	}
@@ -92,7 +97,8 @@ func (e *Executor) chooseVictim() *process {
 
 // hasSmallContext reports whether a waiting process has a namespace that would share it after a deployment.
 func (p *process) hasSmallContext() bool {
-	return p.receiver != nil && p.identity.deployment == "" && p.receiver.namespace.ItemBytes <= maxSharedBytes
+	isOrdinary := p.receiver != nil && p.identity.deployment == "" && !p.keeps
+	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes
 }
 
 func (c *contexts) displace(namespace string) {

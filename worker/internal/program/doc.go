@@ -24,6 +24,9 @@
 // compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.
 // After a method has returned an error, the process decodes its units again. Any other failure ends the process.
 //
+// In a stretch of a loop, a warm call also skips steps 3 and 4. Its process then breaks the invariant, so only the
+// next task of that draft can get it (draft.go). Programs of earlier releases encode after each call.
+//
 // # Deployments
 //
 // The small namespaces of a deployment share processes (objects.go). The worker has a receiver for each object in each process,

@@ -86,6 +86,9 @@ func (c *exchange) converse() (spent bool, err error) {
 	}
 	if c.method != nil {
 		c.beginCall()
+		if err := c.planDraft(); err != nil {
+			return true, err
+		}
 	}
 	c.requests++
 	c.request.Number = c.requests
@@ -189,6 +192,7 @@ func (c *exchange) awaitReady() error {
 	renewsTemp := len(r.Rest()) > 0 && r.Bool()
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
 	c.canYield = len(r.Rest()) > 0 && r.Bool()
+	c.canKeep = len(r.Rest()) > 0 && r.Bool()
 	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {

@@ -63,7 +63,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 	x.identity = identity{cpus: int(grant.CPUs), memory: grant.Memory}
 	x.identity.code = code{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
 		grants: strings.Join(in.Grants, "\n")}
-	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), cmp.Or(grant.Memory, x.cfg.Limits.MemoryBytes)
+	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), x.memoryOf(x.identity)
 	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
 		Attempt: x.attempt.NumberForCode(),
 		Call:    cmp.Or(work.Call, a.JobSpec.GetCall()), Inputs: work.Inputs, ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict()}
@@ -75,16 +75,24 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.beginMethod(a.Namespace)
 	}
 	switch {
+	case a.Keeper() != nil:
+		x.attach(x.takeKeeper())
 	case x.identity.deployment != "":
 		x.attach(x.takeDeployed())
 	case x.request.Call != "":
 		x.attach(x.takeIdle(x.identity))
 		x.wasDisplaced = x.process == nil && x.contexts.warns(x.identity.namespace)
 	}
+	if x.method != nil {
+		x.planKeeping()
+	}
 	x.takeSlot()
 	x.freeBookedMemory()
 	x.Go(x.run)
 }
+
+// memoryOf returns the memory of each task in a process.
+func (e *Executor) memoryOf(id identity) int64 { return cmp.Or(id.memory, e.cfg.Limits.MemoryBytes) }
 
 // attach makes p the process of the attempt, unless it is nil. The caller must hold the lock.
 func (x *execution) attach(p *process) {
@@ -133,9 +141,11 @@ func (x *execution) run() {
 	stack.Grow()
 	defer x.cancel()
 	var report attempts.Report
-	f, err := x.callAll()
-	if err == nil {
-		report, err = x.report(f)
+	var err error
+	if x.method == nil || !x.method.encodes {
+		report, err = x.callAndReport()
+	} else if err = x.encodeDraft(); err == nil {
+		return
 	}
 	if err != nil {
 		x.dropProcess()
@@ -155,6 +165,15 @@ func (x *execution) run() {
 	x.Agent.Dispatch()
 }
 
+// callAndReport runs the task, and returns its report or an error of the worker's own steps.
+func (x *execution) callAndReport() (attempts.Report, error) {
+	f, err := x.callAll()
+	if err = x.asLoss(f, err); err != nil {
+		return attempts.Report{}, err
+	}
+	return x.report(f)
+}
+
 // keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
 // report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
@@ -163,6 +182,7 @@ func (x *execution) keepProcess(p *process, applied bool) {
 		x.share(p)
 	} else if x.method != nil {
 		p.receiver.settle(x.method, x.attempt.Namespace, applied)
+		p.keeps = x.method.kept
 		x.share(p)
 	}
 	p.inOwnSlot = x.attempt.Pooled
@@ -242,6 +262,9 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 // that ignores it, as all do unless they ask for it.
 func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	p := x.process
+	if p.killed && x.attempt.InStretch() { // a loss, whoever has sent the signal
+		return nil
+	}
 	if p.killed {
 		return x.attempt.CheckSignals(x.ctx, p.witness, runner.KilledByAnother, ran)
 	}
@@ -289,6 +312,9 @@ func (x *execution) prepare() (err error) {
 		x.dropProcess()
 	default:
 		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
+	}
+	if x.method != nil && x.method.hasKeeper {
+		return runner.DraftLost(runner.KeeperEnded)
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {

@@ -305,16 +305,26 @@ func (f *fields) mayChange(r *receiver, unit []string) bool {
 	return len(unit) > 0
 }
 
-// addChanges adds the changed fields and their declarations to a report.
-func (f *fields) addChanges(report *attempts.Report, r *receiver) {
+// changes returns the changed fields and their declarations.
+func (f *fields) changes(r *receiver) attempts.ItemDelta {
 	d := attempts.ItemDelta{Put: heldItems{}, Delete: r.binding.Delete}
 	maps.Copy(d.Put, r.binding.Put)
 	maps.Copy(d.Put, f.changed)
 	for key, large := range f.patched {
 		d.PutLarge(key, large)
 	}
-	report.SetChanges(d, f.smallBytes)
+	return d
+}
+
+// addChanges adds the changed fields and their declarations to a report.
+func (f *fields) addChanges(report *attempts.Report, r *receiver) {
+	report.SetChanges(f.changes(r), f.smallBytes)
+	f.holdChanges(r, report.Changes)
+}
+
+// holdChanges records that the process has the changed fields. Large ones must be split.
+func (f *fields) holdChanges(r *receiver, d attempts.ItemDelta) {
 	for key := range f.changed {
-		r.hold(key, report.Changes.Put[key], report.Changes.Large[key])
+		r.hold(key, d.Put[key], d.Large[key])
 	}
 }

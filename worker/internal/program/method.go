@@ -44,6 +44,7 @@ const (
 // methodCall is the part of an execution that only the call of a method has.
 type methodCall struct {
 	fields
+	draftCall
 	declarations uint64        // hash of the namespace's declarations at the start
 	storedBytes  int64         // size of the namespace at the start
 	arguments    *api.Manifest // nil unless they are attached
@@ -209,6 +210,7 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 	m := c.method
 	m.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
 	m.removes = m.removes && m.succeeded
+	m.kept = c.request.Method.Keep && m.succeeded && !resp.Spent
 	if resp.Answer && c.request.Method.Answers() {
 		m.answer = text.Valid(resp.Results[0].Error)
 	}
@@ -275,6 +277,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 		c.Removes = x.method.removes
 		c.VotesToStop = x.method.votesToStop
 		x.subtasks.addTo(c)
+		report.Process, report.Kept = x.process, x.method.kept
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}
@@ -284,7 +287,8 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 
 // misleads reports whether the process has changes that a report does not commit.
 func (x *execution) misleads(report attempts.Report) bool {
-	return x.method != nil && x.method.succeeded && report.GetEnding() != api.Ending_SUCCESS
+	hasChanges := x.method != nil && (x.method.succeeded || x.method.hasKeeper)
+	return hasChanges && report.GetEnding() != api.Ending_SUCCESS
 }
 
 // settle records the namespace of a process after the end of its attempt. applied reports whether the namespace has taken

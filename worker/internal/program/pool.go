@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/run/program/protocol"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -70,7 +71,7 @@ func quoted[V string | []string](m map[string]V) string {
 // takeIdle removes the process with this identity from the pool that ran last, or returns nil.
 func (e *Executor) takeIdle(id identity) *process {
 	for i, p := range slices.Backward(e.idle) {
-		if p.identity == id {
+		if p.identity == id && !p.keeps {
 			e.idle = slices.Delete(e.idle, i, i+1)
 			return p
 		}
@@ -116,6 +117,8 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 		return waited > IdleTime || used > receiverPatience*idleCPU
 	case p.receiver == nil:
 		return waited > IdleTime || used > idleCPU
+	case p.keeps:
+		return p.isAbandoned(now) || used > receiverPatience*idleCPU
 	}
 	ns := p.receiver.namespace
 	vacated := ns.Items == nil || p.isOversized(subprocess.MaxSupplement(ns.ItemBytes, e.cfg.Limits.SupplementBytes))
@@ -129,14 +132,20 @@ func (e *Executor) freeBookedMemory() {
 	}
 	e.limitIdle()
 	free := e.Agent.FreeMemory()
-	e.dropIdle(func(p *process) bool {
-		held := max(p.meter.Resident()-idleBytes, 0)
-		if held > max(free, 0) {
-			return true
-		}
-		free -= held
-		return false
-	})
+	for _, keepers := range [...]bool{true, false} { // they get the free memory first
+		e.dropIdle(func(p *process) bool {
+			if p.keeps != keepers {
+				return false
+			}
+			held := max(p.meter.Resident()-idleBytes, 0)
+			if held > max(free, 0) {
+				p.loseDraft(runner.KeeperEvicted)
+				return true
+			}
+			free -= held
+			return false
+		})
+	}
 }
 
 // dropIdle ends the waiting processes that unwanted selects.

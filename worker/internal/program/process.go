@@ -46,6 +46,8 @@ type process struct {
 
 	ready       bool              // it has sent its first frame
 	canYield    bool              // its runtime knows Request.YieldAfter
+	canKeep     bool              // its runtime knows Method.Keep
+	keeps       bool              // its fields have changes that it has not encoded, see draft.go
 	death       *subprocess.Death // nil while it lives
 	killed      bool              // a signal that the worker has not sent has ended it
 	killsBefore uint64            // result of confine.MemoryKills at its start

@@ -97,6 +97,9 @@ func Blame(err error) *outcome.Failure {
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0
+	if lost, ok := errors.AsType[draftLostError](err); ok {
+		return r.bareReport(api.Ending_DRAFT_LOST, string(lost))
+	}
 	mayBlame, kind := r.Assign.MayBlameWorker, string(r.base.kind)
 	switch {
 	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):

@@ -104,9 +104,9 @@ func lost(err error) {
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield = true
+		const canYield, canKeep = true, true
 		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
-		return wire.AppendBool(b, canYield)
+		return wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
 	})
 }
 

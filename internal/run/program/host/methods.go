@@ -52,6 +52,10 @@ func RegisterVariable(name string, address any) {
 
 // callMethod answers a request with a namespace.
 func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
+	if req.Method.Encode {
+		resp.Results = []protocol.Result{s.objects.last.encodeKept(req)}
+		return
+	}
 	s.enterFolder(req)
 	c, err := s.prepareMethod(req)
 	if err != nil {
@@ -83,17 +87,35 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
 	case task.removesNamespace():
 		worker.send(protocol.FrameRemove, emptyBody)
-	case req.Method.Read:
+	case req.Method.Read, req.Method.Keep:
 	default:
-		if err := object.store(); err != nil {
-			r = protocol.Result{Error: clip(err.Error())}
-		}
+		r = object.storeAfter(r)
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
 	object.measure()
 	dirty := s.checkFolder(task, true)
-	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
 	resp.Spent = !quiet || s.leftBehind(dirty, true)
+	if req.Method.Keep && resp.Spent && !object.failed { // the changes would end with the process
+		r = object.storeAfter(r)
+	}
+	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
+}
+
+// storeAfter stores the fields after a call. It returns the result of the call, or the error of storing.
+func (s *state) storeAfter(r protocol.Result) protocol.Result {
+	if err := s.store(); err != nil {
+		return protocol.Result{Error: clip(err.Error())}
+	}
+	return r
+}
+
+// encodeKept answers protocol.Method.Encode. After an error the worker ends the process.
+func (s *state) encodeKept(req *protocol.Request) protocol.Result {
+	current.Store(&Task{Request: req}) // a MarshalBinary method can use package farm
+	s.beginMeasuring()
+	s.Tracker.KeepsNumbers = !req.Method.MayRenumber
+	defer s.measure()
+	return s.storeAfter(protocol.Result{JSON: []byte("null")})
 }
 
 // prepareMethod gives the receiver the state of the namespace, and returns the caller of the method.

@@ -25,7 +25,8 @@ func (s *server) admit(req *protocol.Request) {
 	}
 	same := req.Job == s.first.Job && req.ScheduledFor == s.first.ScheduledFor &&
 		maps.Equal(req.Args, s.first.Args) && maps.EqualFunc(req.Units, s.first.Units, slices.Equal)
-	if !same {
+	encodes := req.Method != nil && req.Method.Encode // it is for a task that needs another process
+	if !same && !encodes {
 		os.Exit(exitProtocol)
 	}
 }

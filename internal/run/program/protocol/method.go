@@ -35,6 +35,10 @@ type Method struct {
 	// data names them.
 	Read bool
 
+	// Keep asks the process to send no changes after a successful call, unless it is then spent. The
+	// next request that lacks Keep sends them. Encode does only that, and calls no method. Both need Current.
+	Keep, Encode bool
+
 	// These fields are as in api.Assign too. The last two need the first.
 	MayTie    bool
 	IsRequest bool
@@ -99,6 +103,22 @@ func (m *Method) appendRead(b []byte) []byte {
 		return b
 	}
 	return append(b, readMark)
+}
+
+// These marks stand for Method.Keep and Method.Encode. Only a process that knows them gets them.
+const (
+	keepMark   = 30
+	encodeMark = 31
+)
+
+func (m *Method) appendDraft(b []byte) []byte {
+	if m != nil && m.Keep {
+		b = append(b, keepMark)
+	}
+	if m != nil && m.Encode {
+		b = append(b, encodeMark)
+	}
+	return b
 }
 
 // Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.

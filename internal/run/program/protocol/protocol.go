@@ -19,7 +19,8 @@ import (
 )
 
 // Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// then another true if it knows Method.Object, and a third if it knows Request.YieldAfter.
+// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, and a fourth if it
+// knows Method.Keep and Method.Encode.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -188,7 +189,7 @@ func (r *Request) Append(b []byte) []byte {
 	if r.YieldAfter > 0 {
 		b = wire.AppendInt(append(b, yieldMark), int64(r.YieldAfter))
 	}
-	return r.Method.appendRead(b)
+	return r.Method.appendDraft(r.Method.appendRead(b))
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -254,6 +255,8 @@ func ReadRequest(body []byte) (*Request, error) {
 	}
 	if r.Method != nil {
 		r.Method.Read = skipMark(in, readMark)
+		r.Method.Keep = skipMark(in, keepMark)
+		r.Method.Encode = skipMark(in, encodeMark)
 	}
 	return r, in.Err()
 }

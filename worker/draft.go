@@ -1,0 +1,148 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
+	"farm/worker/internal/subprocess"
+)
+
+// In a stretch of a loop, a child can leave the changes of a cell in its engine. It is then the
+// keeper of its namespace's draft, and no search of the pool finds it. Only an attempt for which the
+// tracker names this very child gets it, and that attempt gets no other child. A keeper becomes an
+// ordinary child again by encoding its changes. Otherwise it ends with its draft.
+//
+// A keeper encodes in place of an attempt, which then starts once more: if the attempt stores, if
+// its code declares something, or if the child cannot give it the right memory.
+
+// keeping is the part of a child that concerns a draft. The agent's lock guards it.
+type keeping struct {
+	keeps      bool // its engine has changes that no item has, or its running cell may leave some
+	mustEncode bool // it runs no further cell before it has encoded them
+}
+
+// prepareInKeeper is Prepare for an attempt whose draft is in a process.
+func (e *cellExecutor) prepareInKeeper(a *attempts.Attempt) agent.Execution {
+	c, _ := a.Keeper().(*child)
+	if c == nil || c.retired || c.loadMode(a.Namespace) != loadNothing {
+		return &childless{executor: e, err: runner.DraftLost(runner.KeeperEnded)}
+	}
+	return c
+}
+
+// newDraftRequest is newRequest for the attempt that starts in the child. It also decides what
+// becomes of the changes. The caller must hold the lock.
+func (c *child) newDraftRequest() *request {
+	e, a := c.executor, &c.attempt
+	if !c.keeps {
+		req := newRequest(a)
+		c.keeps = e.mayKeep(c, a)
+		req.mayKeep = c.keeps
+		return req
+	}
+	isOutgrown := subprocess.Outgrows(c.held, e.maxSupplement(a.Namespace.ItemBytes))
+	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
+	if !suits || !e.mayKeep(c, a) {
+		return &request{kind: encodeDraft, namespace: a.Namespace.Name, mayRenumber: a.Assign.MayRenumber}
+	}
+	req := newRequest(a)
+	req.mayKeep = true
+	return req
+}
+
+// mayKeep reports whether a child can keep the changes of an attempt. A small namespace encodes
+// fast, and is not worth a child of its own. The keepers leave a child for each slot, and fit into
+// the memory, because the end of a keeper costs all rounds since the last store.
+func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
+	if !a.MayKeep() || loadsFast(a.Namespace) {
+		return false
+	}
+	isCell := a.Work.Set == nil && !a.Assign.Fold && len(a.Assign.Receivers) == 0
+	keepers, supplements := 1, c.supplement
+	for _, other := range e.children {
+		if other.keeps && other != c {
+			keepers++
+			supplements += other.supplement
+		}
+	}
+	hasPlace := keepers <= e.cfg.MaxChildren-e.cfg.Slots
+	return isCell && hasPlace && supplements <= subprocess.KeepingMemory(e.cfg.Memory, e.cfg.Slots, a.Grant.Memory)
+}
+
+// recordKeeping records what a child has said about its changes. The caller must hold the lock.
+func (c *child) recordKeeping(res result) {
+	c.keeps = res.response.keeps
+	c.mustEncode = c.keeps && (res.response.mustEncode || res.bloated)
+}
+
+// asksToEncode reports whether the child has run no code, because it must encode its changes first.
+func (res result) asksToEncode() bool {
+	return res.answered && res.response.keeps && res.response.mustEncode
+}
+
+// passOnEncoded gives the changes of a keeper to the tracker. The caller must hold the lock.
+func (c *child) passOnEncoded(changes attempts.ItemDelta) {
+	a, ns := &c.attempt, c.attempt.Namespace
+	if a.State != attempts.Running || a.Keeper() != c {
+		c.namespace = nil // the namespace does not get the changes
+	}
+	a.Encoded(c, changes)
+	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
+}
+
+// isAbandoned reports whether an idle child keeps changes that no task will ask for.
+func (c *child) isAbandoned(now time.Time) bool {
+	return c.keeps && !c.busy && (c.namespace == nil || !c.namespace.IsKeptBy(c, now))
+}
+
+// retireAbandoned ends the keepers of dropped drafts. The caller must hold the lock.
+func (e *cellExecutor) retireAbandoned(now time.Time) {
+	for _, c := range slices.Clone(e.children) {
+		if c.isAbandoned(now) {
+			e.retire(c)
+			e.startSpares()
+		}
+	}
+}
+
+// lossOf returns an error if an attempt in a stretch has ended in a way for which its task may not
+// be to blame. The loop then repeats its rounds, and an ordinary round decides.
+func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
+	a := cr.attempt
+	hasSucceeded := succeededInChild(res) && !res.exceeded
+	if !a.InStretch() || res.unsent || hasSucceeded {
+		return nil
+	}
+	f := e.failureOf(a, res)
+	isKilled := res.death != nil && res.death.Killed() && !res.exceeded
+	switch {
+	case isKilled && res.interruption == subprocess.NotInterrupted:
+		return runner.DraftLost(runner.KeeperKilled)
+	case cr.request.kind == encodeDraft:
+		return runner.DraftLost(runner.KeeperFailed + f.Text())
+	case cr.inKeeper && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.KeeperOutgrown)
+	case cr.inKeeper && f.Kind == outcome.Internal:
+		return runner.DraftLost(f.Text())
+	}
+	return nil
+}
+
+// encodeDraft is the child's side of the request of that kind.
+func (e *liveEngine) encodeDraft(ctx context.Context, req *request) *response {
+	d, err := e.namespace.EncodeDraft()
+	if err != nil {
+		return failureResponse(ctx, req, err)
+	}
+	e.forgetReplaced(delta(d))
+	resp := &response{delta: delta(d)}
+	if req.mayPatch {
+		resp.usePatches(e.namespace.Patches())
+	}
+	return resp
+}

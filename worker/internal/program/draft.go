@@ -1,0 +1,148 @@
+package program
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"farm/internal/run/agent/attempts"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
+	"farm/worker/internal/subprocess"
+)
+
+// In a stretch of a loop, a process can skip the search for changes after a call. It is then the
+// keeper of its namespace's draft: its fields differ from receiver.held, although it would pass
+// findLacking. So process.keeps hides it from every search of the pool. Only an attempt for which
+// the tracker names this very process can take it, and that attempt can take no other process.
+//
+// If the attempt stores, or needs another process, the keeper encodes its fields instead of running
+// it. The process is then an ordinary one again, and the attempt starts once more.
+
+// draftCall is the part of a methodCall that concerns the draft.
+type draftCall struct {
+	hasKeeper bool // the items lack changes, so no other process may run the call
+	mayKeep   bool
+	encodes   bool // the keeper encodes, and runs no method
+	kept      bool // the method has succeeded, and the process has not encoded its changes
+}
+
+// takeKeeper removes the keeper of the attempt's draft from the pool. It returns nil if that
+// process has ended. The caller must hold the lock.
+func (x *execution) takeKeeper() *process {
+	m := x.method
+	m.hasKeeper = true
+	p, _ := x.attempt.Keeper().(*process)
+	i := slices.Index(x.idle, p)
+	if i < 0 {
+		return nil
+	}
+	x.idle = slices.Delete(x.idle, i, i+1)
+	maxSupplement := subprocess.MaxSupplement(m.storedBytes, x.cfg.Limits.SupplementBytes)
+	suits := p.identity == x.identity && !subprocess.Outgrows(p.heldBytes, maxSupplement)
+	m.encodes = !suits || !x.mayKeepIn(p)
+	return p
+}
+
+// planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
+func (x *execution) planKeeping() {
+	if x.process == nil { // the keeper of a dropped draft must not use memory beside its successor
+		x.dropIdle(func(p *process) bool { return p.isAbandoned(x.attempt.Started) })
+		return
+	}
+	x.method.mayKeep = !x.method.encodes && x.mayKeepIn(x.process)
+}
+
+// mayKeepIn reports whether a process that the attempt has taken from the pool can keep its changes.
+// The end of a keeper costs all rounds since the last store, so the pool must have room for it.
+// The caller must hold the lock.
+func (x *execution) mayKeepIn(p *process) bool {
+	if !x.attempt.MayKeep() || !p.canKeep || p.identity.deployment != "" {
+		return false
+	}
+	keepers, supplements := 1, p.measuredSupplement()
+	for _, other := range x.idle {
+		if other.keeps {
+			keepers++
+			supplements += other.measuredSupplement()
+		}
+	}
+	hasPlace := p.keeps || keepers <= x.receivers
+	return hasPlace && supplements <= subprocess.KeepingMemory(x.cfg.Limits.SupplementBytes, x.cfg.Slots, x.identity.memory)
+}
+
+// isAbandoned reports whether a waiting process keeps changes that no task will ask for. The caller
+// must hold the lock.
+func (p *process) isAbandoned(now time.Time) bool {
+	return p.keeps && !p.receiver.namespace.IsKeptBy(p, now)
+}
+
+// loseDraft records why a waiting process ends, if it keeps a draft. The caller must hold the lock.
+func (p *process) loseDraft(cause string) {
+	if p.keeps && !p.isAbandoned(time.Now()) {
+		p.receiver.namespace.LoseDraft(cause)
+	}
+}
+
+// planDraft adds to a request what the process must do with its changes.
+func (c *exchange) planDraft() error {
+	m, request := c.method, c.request.Method
+	if m.hasKeeper && !request.Current { // loading would overwrite a part of the draft
+		return &refusal{err: runner.DraftLost(runner.KeeperEnded)}
+	}
+	m.kept = false
+	request.Encode = m.encodes
+	request.Keep = m.mayKeep && request.Current // declarations need a report with their variables
+	return nil
+}
+
+// encodeDraft lets the keeper encode its changes, and gives them to the tracker. It ends the
+// attempt unless it returns an error.
+func (x *execution) encodeDraft() error {
+	p, m := x.process, x.method
+	x.identity = p.identity
+	x.memory = x.memoryOf(p.identity)
+	x.request.Inputs, x.request.Method.Arguments = nil, nil
+	tidy := p.tidy
+	f, err := x.useProcess()
+	switch {
+	case errors.Is(err, errStale) || p.killed:
+		return runner.DraftLost(runner.KeeperEnded)
+	case err != nil:
+		return runner.DraftLost(runner.KeeperFailed + err.Error())
+	case f != nil:
+		return runner.DraftLost(runner.KeeperFailed + f.Text())
+	case !m.succeeded:
+		return runner.DraftLost(runner.KeeperFailed + x.results.Failed[0].Message)
+	}
+	changes := m.changes(p.receiver)
+	changes.SplitLarge()
+	m.holdChanges(p.receiver, changes)
+	p.tidy = tidy
+	if !p.prepareForPool() {
+		x.dropProcess()
+	}
+	x.Agent.Lock()
+	defer x.Agent.Unlock()
+	stays, applied := x.detach() != nil, x.attempt.State == attempts.Running
+	x.leaveSlot()
+	x.attempt.Encoded(p, changes)
+	if stays {
+		x.keepProcess(p, applied)
+	}
+	x.Agent.Dispatch()
+	return nil
+}
+
+// asLoss returns the error with which an attempt ends, given the result of callAll. In a stretch,
+// the loop repeats its rounds after a fault that an ordinary round would not have had.
+func (x *execution) asLoss(f *outcome.Failure, err error) error {
+	switch {
+	case x.method == nil || !x.attempt.InStretch() || f == nil || x.ctx.Err() != nil:
+	case x.process != nil && x.process.killed:
+		return runner.DraftLost(runner.KeeperKilled)
+	case x.method.hasKeeper && f.Kind == outcome.Memory:
+		return runner.DraftLost(runner.KeeperOutgrown)
+	}
+	return err
+}

@@ -1,0 +1,101 @@
+package program_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"syscall"
+	"testing"
+
+	"farm/api"
+	"farm/internal/run/program/gobuild"
+	"farm/worker/internal/drafttest"
+	"farm/worker/internal/program"
+	"farm/worker/internal/program/testdata/objects"
+)
+
+// loggingMethods is a drafttest.Worker.
+type loggingMethods struct {
+	*machine
+	pid int
+}
+
+func (w *loggingMethods) Say(i *api.Instruction) { w.say(i) }
+
+func (w *loggingMethods) Run(in *api.Assign, v drafttest.Variant, word string) *api.Complete {
+	w.adjust = func(a *api.Assign) {
+		a.Namespace, a.Epoch, a.Step, a.Load, a.Order = in.Namespace, in.Epoch, in.Step, in.Load, in.Order
+	}
+	input, err := json.Marshal(objects.Entry{Word: word, Fails: v == drafttest.Fails})
+	w.must(err)
+	work := &api.Work{Call: "Diary.Add", Inputs: [][]byte{input}}
+	if v == drafttest.Other {
+		work.Args = map[string]string{"other": "process"}
+	}
+	w.assign(in.Task, work)
+	c := w.await(func(m *api.FromWorker) bool { return len(m.Completes) > 0 }).Completes[0]
+	if pid, err := strconv.Atoi(string(c.GetOutcome().GetStdout())); err == nil {
+		w.pid = pid
+	}
+	return c
+}
+
+func (w *loggingMethods) Kill() {
+	if w.pid != 0 {
+		_ = syscall.Kill(w.pid, syscall.SIGKILL) // the worker may have ended it
+		w.pid = 0
+	}
+}
+
+func TestGeneratedStretchesOfMethods(t *testing.T) {
+	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}, 1, 200)
+}
+
+func TestStretchesOfAnEarlierProgram(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it compiles the runtime of a release")
+	}
+	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {
+		return p.BuildAs(ctx, "b9ecfdb", archs)
+	})
+	drafttest.Run(t, &loggingMethods{machine: m}, 1, 100)
+}
+
+// The pool has one place for a keeper, and room for fewer processes than the loop has namespaces.
+func TestOnlyAKeeperTakesItsDraftAlong(t *testing.T) {
+	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}
+	w.executor.SetPlaces(1, 0, 1<<30)
+	run := func(name string, count int) *api.Complete { // the first task is an ordinary one
+		a := &api.Assign{Task: fmt.Sprint("t", name, "-", count), Namespace: name, Epoch: 1, Load: &api.Load{}}
+		if count > 0 {
+			a.Load, a.Step = nil, &api.StepPlace{Stretch: 1, Draft: uint64(count - 1)}
+		}
+		return w.Run(a, drafttest.Usual, strconv.Itoa(count))
+	}
+	killLast := func() {
+		pid := w.pid
+		w.Kill()
+		w.awaitDeath(pid)
+	}
+	run("keeper", 0)
+	run("keeper", 1)
+	keeper := w.pid
+	for i := range program.IdlePerSlot + 2 {
+		run(strconv.Itoa(i), 0)
+		run(strconv.Itoa(i), 1)
+	}
+	run("0", 2)
+	run("0", 3)
+	killLast()
+	if c := run("0", 4); string(c.GetOutcome().GetValue()) != `"0123"` {
+		t.Errorf("after the end of a process without a place, the report is %v", c)
+	}
+	if c := run("keeper", 2); w.pid != keeper {
+		t.Errorf("the keeper has left the pool: %v", c)
+	}
+	killLast()
+	if c := run("keeper", 3); c.Ending != api.Ending_DRAFT_LOST {
+		t.Errorf("after the end of the keeper, the report is %v", c)
+	}
+}
