@@ -10534,7 +10534,10 @@ type ListMapTasks struct {
 	Inputs uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
 	// Return no tasks, but TaskList.received. The error is CONFLICT if farm no longer has the task of a received input.
 	// Only for a job with knows_inputs.
-	Check         bool `protobuf:"varint,700,opt,name=check,proto3" json:"check,omitempty"`
+	Check bool `protobuf:"varint,700,opt,name=check,proto3" json:"check,omitempty"`
+	// Return only the ID and the position of the first task that farm still has from first on. After a long search without
+	// one, TaskList.next is the position at which to continue. An older leader ignores this field.
+	SkipGap       bool `protobuf:"varint,70,opt,name=skip_gap,json=skipGap,proto3" json:"skip_gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10593,6 +10596,13 @@ func (x *ListMapTasks) GetInputs() uint32 {
 func (x *ListMapTasks) GetCheck() bool {
 	if x != nil {
 		return x.Check
+	}
+	return false
+}
+
+func (x *ListMapTasks) GetSkipGap() bool {
+	if x != nil {
+		return x.SkipGap
 	}
 	return false
 }
@@ -21196,12 +21206,13 @@ const file_farm_proto_rawDesc = "" +
 	"ItemChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\tR\x06change\"e\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"\x80\x01\n" +
 	"\fListMapTasks\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
 	"\x06inputs\x18\x03 \x01(\rR\x06inputs\x12\x15\n" +
-	"\x05check\x18\xbc\x05 \x01(\bR\x05check\"\xd0\x01\n" +
+	"\x05check\x18\xbc\x05 \x01(\bR\x05check\x12\x19\n" +
+	"\bskip_gap\x18F \x01(\bR\askipGap\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/work/remark"
 	"farm/internal/work/source"
 	"farm/tasks"
 )
@@ -36,7 +37,7 @@ var bulkVerbs = []bulkVerb{
 		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, sparesCautions: true, apply: (*tasks.Client).RetryAll},
 	{Label: "Cancel", Past: "cancelled", Effect: "You can retry them later.",
 		states: []tasks.State{tasks.Queued, tasks.Running}, apply: (*tasks.Client).CancelAll},
-	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good.",
+	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good, and their IDs no longer prevent duplicates. Only a job keeps its own.",
 		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}, apply: (*tasks.Client).DropAll},
 }
 
@@ -181,7 +182,7 @@ type bulkChange struct {
 
 type bulkProgress struct {
 	Expected, Changed, Refused int
-	Refusals                   []string
+	Refusals, Remarks          []string
 	Ended                      bool
 	Problem                    string // reason for an early end
 }
@@ -203,7 +204,7 @@ func startChange(_ context.Context, v *visit) (next, done string, err error) {
 	b.stop = cancel
 	go func() {
 		defer cancel()
-		for id, err := range b.Verb.apply(v.client, ctx, b.filter) {
+		for id, err := range b.Verb.apply(v.client, remark.To(ctx, b.note), b.filter) {
 			b.record(id, err, ctx.Err() != nil)
 		}
 		v.answers.clear()
@@ -213,6 +214,12 @@ func startChange(_ context.Context, v *visit) (next, done string, err error) {
 		b.progress.Ended = true
 	}()
 	return address("change", "id", v.bulks.add(b)), "", nil
+}
+
+func (b *bulkChange) note(text string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.progress.Remarks = append(b.progress.Remarks, text)
 }
 
 func (b *bulkChange) record(id string, err error, stopped bool) {

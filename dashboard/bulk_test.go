@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -18,6 +19,7 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 	defer func() { bulkVerbs[0] = original }()
 	bulkVerbs[0].apply = func(_ *tasks.Client, ctx context.Context, _ tasks.Filter) iter.Seq2[string, error] {
 		return func(yield func(string, error) bool) {
+			remark.Tell(ctx, "a remark")
 			yield("a", nil)
 			yield("b", tasks.ErrConflict)
 			<-ctx.Done()
@@ -40,7 +42,7 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 		next, _, err := startChange(t.Context(), v)
 		check(t, err)
 		v.args.Set("id", strings.TrimPrefix(next, "change?id="))
-		expect("In progress", "1 task retried, of 9", "refused 1 task", "conflict")
+		expect("In progress", "1 task retried, of 9", "refused 1 task", "conflict", "Note: a remark.")
 		if _, _, err := startChange(t.Context(), v); !errors.Is(err, tasks.ErrLimit) {
 			t.Errorf("one change too many: %v", err)
 		}

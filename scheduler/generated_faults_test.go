@@ -19,6 +19,7 @@ func TestGeneratedHistoriesFindKnownFaults(t *testing.T) {
 		{"yielded inputs outrank other users", &turnSubject, missedTurn, "yield"},
 		{"yielded inputs run behind later ones", &turnSubject, inputsOutOfOrder, "yield"},
 		{"a loop stands still after a withheld request has expired", &loopSubject, unseenStandstill, "relative deadline"},
+		{"a removal deletes the failed batch of a job", &jobSubject, lostFailure, "remove"},
 	} {
 		t.Run(c.fault, func(t *testing.T) {
 			for p := range plansAbout(c.subject) {

@@ -227,3 +227,36 @@ func (h *history) submitWithKeys() (accepted bool) {
 	})
 	return accepted
 }
+
+const lostFailure faultKind = "a removal takes inputs and results from a job"
+
+// jobFailures checks that no removal of a task deletes a failure of a job that counts its inputs. It
+// has the jobs of the failed and cancelled tasks, by the ID of the task.
+type jobFailures map[string]*Job
+
+func (f jobFailures) follow(h *history, e *event) {
+	for _, x := range e.effects {
+		if x.Kind != TaskEnded {
+			continue
+		}
+		delete(f, x.Task.ID)
+		if x.Task.State != Succeeded {
+			f[x.Task.ID] = h.s.Job(x.Task.Job)
+		}
+	}
+	var id string
+	switch c := e.command.(type) {
+	case *RemoveTask:
+		id = c.ID
+	case *PurgeTask:
+		id = c.ID
+	}
+	if f[id] == nil || e.result.Code != OK || h.s.Level < h.level {
+		return
+	}
+	j := h.s.Job(f[id].ID)
+	isKept := j != nil && j.Created == f[id].Created && j.Inputs > 0
+	if isKept && h.s.Task(id) == nil {
+		h.fail(lostFailure, "job %s lacks task %s", j.ID, id)
+	}
+}

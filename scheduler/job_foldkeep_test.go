@@ -64,8 +64,8 @@ func TestJobRetriesNoFoldWithoutResults(t *testing.T) {
 	for level, want := range map[uint64]Code{countedFolds - 1: OK, countedFolds: Conflict} {
 		s := newFoldScene(t)
 		s.end("a/fold", Permanent)
-		s.state.Step(&RaiseLevel{level})
 		s.do(&RemoveTask{"a"})
+		s.state.Step(&RaiseLevel{level})
 		retry := &Replace{Job: "j", Round: 1, Task: "a/fold", Last: true, Items: []Replacement{{ID: "a/fold/r1"}}}
 		if r := s.state.Step(retry); r.Code != want {
 			t.Errorf("level %d: %+v, want %v", level, r, want)

@@ -9,8 +9,8 @@ import (
 )
 
 // Replace is a step in the retry of a job. It replaces a task that did not succeed by new
-// tasks, one for each input without a result. The old task stays as it is, but the job no
-// longer counts it. If results of the old task are not folded yet, Replace also creates the
+// tasks, one for each input without a result. The old task keeps its outcome, but the job
+// does not count it. If results of the old task are not folded yet, Replace also creates the
 // fold task. A task with many inputs needs several commands, and the last one has Last set.
 //
 // Round is the number of the retry. Its first Replace opens the job again, and determines the
@@ -423,6 +423,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	if s.blobs.releaseTask(t, s.Clock) {
 		s.rec.Put("t/"+t.ID, s.encoder.record(t))
 	}
+	s.markReplaced(t)
 	if !onlyUnfolded {
 		j.uncountCancelled(t)
 	}

@@ -379,6 +379,9 @@ const (
 	// loopJournals is the level from which a loop keeps output, warnings, values and files of its
 	// earlier rounds. See journal.go.
 	loopJournals = 10
+	// keptFailures is the level from which a job keeps the records of its removed failures, and from
+	// which a replaced task is not parked. See job_failure.go.
+	keptFailures = 10
 )
 
 // RaiseLevel raises the feature level.

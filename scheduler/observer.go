@@ -21,7 +21,7 @@ type Observer interface {
 	Removed(id string, finished int64)
 }
 
-// hearingObserver is an Observer that also follows Hearing and Owes, which can change for a finished task.
+// hearingObserver is an Observer that also follows Hearing, Handling and Owes, which can change for a finished task.
 type hearingObserver interface{ Heard(t *TaskRecord) }
 
 func (r *retentionStore) announceChange(t *TaskRecord) {

@@ -22,7 +22,10 @@ const parkedMark = "P"
 func parkedKey(queue string) string { return "P/" + queue }
 
 // parked reports whether a finished task is parked.
-func (t *TaskRecord) parked() bool { return t.State == Failed && t.Kind == Run && !t.Answered() }
+func (t *TaskRecord) parked() bool {
+	hasFailed := t.State == Failed && t.Kind == Run
+	return hasFailed && t.handling == Unhandled && !t.Answered()
+}
 
 // add adds by, which is 1 or -1, to the number of parked tasks if the finished task t is parked.
 func (p *parkedTasks) add(t *TaskRecord, by int) {

@@ -11,9 +11,13 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// retainedSize returns the bytes that the limits of retention count for a record.
-func retainedSize(s *State, key string) uint64 {
+// retainedSize returns the bytes that the limits of retention count for a record, given
+// the size in its entry.
+func retainedSize(s *State, key string, entry uint64) uint64 {
 	rec := s.rec.Get(key)
+	if strings.HasPrefix(key, "t/") && mustTask(rec).handling != Unhandled {
+		return entry // the record has changed since its end, and may have lost its files
+	}
 	size := uint64(len(rec))
 	if strings.HasPrefix(key, "t/") && mustTask(rec).options().expiredMessage {
 		// A task counts with the size that it had at its end, and this mark comes later.
@@ -37,7 +41,7 @@ func checkRetained(s *State) error {
 	for n := s.retention.finished.first; n < s.retention.finished.next; n++ {
 		if l := look.at(n); l.kind != listedNothing {
 			listed++
-			size += retainedSize(s, l.key())
+			size += retainedSize(s, l.key(), l.size)
 		} else {
 			gone++
 		}
@@ -74,7 +78,7 @@ func checkShelves(s *State) (n int, err error) {
 	s.retention.check(each)
 	each(expiryPrefix, func(key string, b []byte) error {
 		n++
-		if e := mustShelved(key, b); e.size != retainedSize(s, e.key()) {
+		if e := mustShelved(key, b); e.size != retainedSize(s, e.key(), e.size) {
 			return fmt.Errorf("the entry %+v has a wrong size", e)
 		}
 		return nil
@@ -97,7 +101,7 @@ func checkListRecords(s *State) error {
 func checkParkedCounts(s *State) error {
 	are := map[string]uint64{}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec); t.State == Failed && t.Kind == Run && !t.Answered() {
+		if t := mustTask(rec); t.parked() {
 			name, _ := namesOf(t)
 			are[name]++
 		}
@@ -132,7 +136,7 @@ func checkKept(s *State) (n int, err error) {
 			err = fmt.Errorf("task %s is kept as %+v", id, k)
 			return false
 		}
-		size += retainedSize(s, "t/"+id)
+		size += retainedSize(s, "t/"+id, s.retention.kept.byID[id].size)
 		return true
 	})
 	if err == nil && (n != len(s.retention.kept.byID) || n != len(s.retention.kept.byExpiry) || size != s.retention.kept.bytes) {

@@ -79,6 +79,7 @@ type TaskRecord struct {
 	delayIndex    heap.Position // position in the heap of delayed tasks
 	countedAs     backlogPart   // see backlogList.count
 	facts         taskFacts     // see task_source.go
+	handling      Handling      // see job_failure.go
 	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>
@@ -136,7 +137,7 @@ const (
 )
 
 func (t *TaskRecord) append(b []byte) []byte {
-	b = t.facts.append(t.history.append(t.separate.append(b)))
+	b = t.handling.append(t.facts.append(t.history.append(t.separate.append(b))))
 	b = appendOwner(t.memoryWait.append(b), t.By)
 	used := t.hasUsage()
 	if used {
@@ -210,12 +211,16 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 	if err != nil {
 		return nil, err
 	}
+	handling, err := readHandling(r)
+	if err != nil {
+		return nil, err
+	}
 	wait := readMemoryWait(r)
 	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts, memoryWait: wait}
+	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history, facts: facts, handling: handling, memoryWait: wait}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()

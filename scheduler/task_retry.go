@@ -21,7 +21,8 @@ type Retry struct {
 	Selected bool
 }
 
-// RemoveTask removes a failed or cancelled task, or one with output files.
+// RemoveTask removes a failed or cancelled task, or one with output files. A job keeps the records
+// of its failed and cancelled tasks, see job_failure.go.
 type RemoveTask struct{ ID string }
 
 // PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level RetentionByOutcome.
@@ -106,7 +107,7 @@ func (s *State) revive(t *TaskRecord, retryID string) {
 	s.widenConfinement(t)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
 	t.NotBefore = s.startOfRetry(t)
-	t.LargeResult = nil
+	t.LargeResult, t.handling = nil, Unhandled
 	if t.Options != nil {
 		t.Options.cutShort, t.Options.needed = cutShort{}, 0
 		s.blobs.files.release(t.Options.files, 0)
@@ -267,6 +268,10 @@ func (s *State) discard(c *RemoveTask) Result {
 		return refuse(Conflict, `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`, t.link().id, t.ID)
 	case s.awaitsFold(t):
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
+	}
+	if s.jobKeeps(t) {
+		s.dismissFailure(t)
+		return Result{Code: OK, Order: t.Order}
 	}
 	s.uncountFailure(t)
 	s.forgetFinished(t)

@@ -182,7 +182,7 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 // before. Its timers without a name stay, and can create it again; from feature level 8, Drop logs a warning that names them. So do Restore
 // and Fork, which neither change nor copy timers.
 func (n *Namespace) Drop(ctx context.Context) error {
-	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name}}})
+	return n.drop(ctx, false)
 }
 
 // DropWithTimers is like Drop, but the same commit cancels the timers of the namespace, and the messages that its methods have
@@ -191,7 +191,16 @@ func (n *Namespace) DropWithTimers(ctx context.Context) error {
 	if err := n.c.conn.Require(ctx, feature.TimerRemoval); err != nil {
 		return fmt.Errorf("remove %s: %w", n.name, err)
 	}
-	return n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: &api.DropNamespace{Id: NewID(), Namespace: n.name, Cancel: true}}})
+	return n.drop(ctx, true)
+}
+
+func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
+	q := &api.DropNamespace{Id: NewID(), Namespace: n.name, Cancel: withTimers}
+	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
+		return err
+	}
+	n.remarkOnFailedMessages(ctx)
+	return nil
 }
 
 // NamespaceVersion describes one version of a namespace.

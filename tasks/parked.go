@@ -38,12 +38,15 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // Drop removes a failed or cancelled task before its retention period is over. It also removes a succeeded
 // task that has kept files, once its job has ended, which makes space for other files. Dropping a task that
 // does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
+//
+// From feature level 10, a job keeps its results and can still retry its inputs. So its failed or cancelled task
+// leaves the lists and the problems, but keeps its ID until its job is removed, or until it expires.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForRemark(ctx, id)
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
-	remarkOnLoss(ctx, before, "")
+	c.remarkOnRemoved(ctx, before)
 	return nil
 }
 
@@ -67,20 +70,8 @@ func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error]
 	if f.State != Succeeded {
 		return c.dropParked(ctx, f)
 	}
-	f.Limit = 0
 	return func(yield func(string, error) bool) {
-		var ids []string
-		err := c.list(ctx, f, true, func(t *api.Task) bool {
-			if t.GetFiles() != nil {
-				ids = append(ids, t.Id)
-			}
-			return true
-		})
-		if err != nil {
-			yield("", err)
-			return
-		}
-		c.changeTasks(ctx, "drop", ids, yield)
+		c.removeSucceeded(ctx, "drop", f, func(t *api.Task) bool { return t.GetFiles() != nil }, yield)
 	}
 }
 
@@ -143,16 +134,21 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 			yield("", err)
 			return
 		}
-		isReply, replies := map[string]bool{}, 0
+		sources, isReply, replies := map[string]source.Source{}, map[string]bool{}, 0
 		for _, t := range list {
+			sources[t.id] = t.source
 			isReply[t.id] = t.source == source.Reply && !t.final // a final reply has ended with its object
 		}
-		c.changeTasks(ctx, "drop", dependenciesFirst(list), func(id string, err error) bool {
+		removed := c.removeSelected(ctx, "drop", dependenciesFirst(list), sources, func(id string, err error) bool {
 			if err == nil && isReply[id] {
 				replies++
 			}
 			return yield(id, err)
 		})
+		remark.Tell(ctx, removed.Removal())
+		if removed[source.Job] > 0 {
+			c.remarkOnKeptFailures(ctx)
+		}
 		if replies > 0 {
 			remark.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))
 		}

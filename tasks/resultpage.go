@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"farm/api"
 	"farm/internal/base/sys/budget"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"
+	"farm/tasks/internal/job/record"
 )
 
 // ResultPage is one page of the results of a map.
@@ -50,13 +52,33 @@ type InputResult struct {
 // maxResultPageBytes is the size of the results at which a page ends early.
 const maxResultPageBytes = 4 << 20
 
-// resultCursor is the format of ResultPage.Next: the position of a task's first input, and the
-// number of its inputs on earlier pages.
-const resultCursor = "%d.%d"
+// resultCursor is the content of ResultPage.Next.
+type resultCursor struct {
+	first uint64 // position of a task's first input
+	skip  int    // number of its inputs on earlier pages
+	gaps  record.Gaps
+}
+
+// String returns the cursor as FIRST.SKIP, followed by the gaps if there are any.
+func (x resultCursor) String() string {
+	if x.gaps.Inputs == 0 {
+		return fmt.Sprintf("%d.%d", x.first, x.skip)
+	}
+	return fmt.Sprintf("%d.%d.%d.%d", x.first, x.skip, x.gaps.First, x.gaps.Inputs)
+}
+
+func parseResultCursor(text string) (x resultCursor, err error) {
+	numbers, _ := fmt.Sscanf(text, "%d.%d.%d.%d", &x.first, &x.skip, &x.gaps.First, &x.gaps.Inputs)
+	if text != "" && (numbers < 2 || x.skip < 0) {
+		return x, fmt.Errorf("%w: %q is not the cursor of a page", ErrInvalid, text)
+	}
+	return x, nil
+}
 
 // JobResultPage returns up to limit inputs of a map with their results; 0 means 100, at most 1000.
 // Unlike JobHandle.Results it does not wait. cursor is empty, or ResultPage.Next of the previous page.
-// Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them.
+// Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them. If only some
+// tasks are missing, the pages leave out their inputs, and that error follows the last page.
 func (c *Client) JobResultPage(ctx context.Context, id, cursor string, limit int) (*ResultPage, error) {
 	job, err := c.JobHandle(id).Get(ctx)
 	if err != nil {
@@ -70,23 +92,21 @@ func (c *Client) JobResultPage(ctx context.Context, id, cursor string, limit int
 }
 
 func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit int) (*ResultPage, error) {
-	var first uint64
-	var skip int
-	if _, err := fmt.Sscanf(cursor, resultCursor, &first, &skip); (cursor != "" && err != nil) || skip < 0 {
-		return nil, fmt.Errorf("%w: %q is not the cursor of a page", ErrInvalid, cursor)
+	at, err := parseResultCursor(cursor)
+	if err != nil {
+		return nil, err
 	}
 	if limit > maxPage {
 		return nil, fmt.Errorf("%w: a page can have at most %d results", ErrLimit, maxPage)
 	}
-	q := &api.ListMapTasks{Job: job.ID, First: first, Inputs: wireLimit(skip + limit)}
-	r, err := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
+	list, err := c.tasksOfPage(ctx, job.ID, &at, limit)
 	if err != nil {
 		return nil, err
 	}
 	page, size := &ResultPage{Incomplete: job.Incomplete}, 0
-	for _, t := range r.GetTasks().GetTasks() {
+	for _, t := range list.GetTasks() {
 		if size >= maxResultPageBytes { // the next result can be large too
-			page.Next = fmt.Sprintf(resultCursor, t.First, skip)
+			page.Next = at.String()
 			return page, nil
 		}
 		if err := budget.ReserveResult(ctx, t.GetLargeResult().GetSize()); err != nil {
@@ -95,9 +115,10 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 		if err := c.farm.ReadResult(ctx, t); err != nil {
 			return nil, err
 		}
-		for k := skip; k < len(t.Inputs); k++ {
+		for k := at.skip; k < len(t.Inputs); k++ {
 			if len(page.Results) == limit || size >= maxResultPageBytes {
-				page.Next = fmt.Sprintf(resultCursor, t.First, k)
+				at.skip = k
+				page.Next = at.String()
 				return page, nil
 			}
 			x := read.Result{Position: t.First + uint64(k), Input: t.Inputs[k]}
@@ -106,10 +127,34 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 			}
 			page.Results, size = append(page.Results, newInputResult(&x, deliver.Files{})), size+len(x.Value)
 		}
-		first, skip = t.First+uint64(len(t.Inputs)), 0
+		at.first, at.skip = t.First+uint64(len(t.Inputs)), 0
 	}
-	if r.GetTasks().GetNext() != "" {
-		page.Next = fmt.Sprintf(resultCursor, first, 0)
+	if list.GetNext() != "" || at.gaps.Inputs > 0 { // the next request reports the gaps
+		page.Next = at.String()
 	}
 	return page, nil
+}
+
+// tasksOfPage lists the tasks of a map from a cursor on. It moves the cursor behind a gap, and returns
+// the error for all gaps when no task is left.
+func (c *Client) tasksOfPage(ctx context.Context, job string, at *resultCursor, limit int) (*api.TaskList, error) {
+	for {
+		q := &api.ListMapTasks{Job: job, First: at.first, Inputs: wireLimit(at.skip + limit)}
+		r, missing := c.conn.Inspect(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
+		if missing != nil && !errors.Is(missing, ErrNotFound) {
+			return nil, missing
+		}
+		if len(r.GetTasks().GetTasks()) > 0 {
+			return r.GetTasks(), nil
+		}
+		behind, err := c.farm.BehindGap(ctx, job, at.first)
+		if err != nil {
+			return nil, err
+		}
+		if behind == 0 {
+			return r.GetTasks(), at.gaps.Report(missing)
+		}
+		at.gaps.Add(at.first, behind)
+		at.first, at.skip = behind, 0
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"farm/api"
@@ -49,7 +48,7 @@ func (c *Client) Purge(ctx context.Context, id string) error {
 		return true
 	})
 	if result == nil {
-		remarkOnLoss(ctx, before, "")
+		c.remarkOnRemoved(ctx, before)
 	}
 	return result
 }
@@ -60,22 +59,11 @@ func (c *Client) PurgeAll(ctx context.Context, f Filter) iter.Seq2[string, error
 	if f.State != Succeeded {
 		return c.DropAll(ctx, f)
 	}
-	f.Limit = 0
 	return func(yield func(string, error) bool) {
 		if err := c.conn.Require(ctx, feature.Purge); err != nil {
 			yield("", fmt.Errorf("remove tasks: %w", err))
 			return
 		}
-		var ids []string
-		err := c.list(ctx, f, true, func(t *api.Task) bool {
-			ids = append(ids, t.Id)
-			return true
-		})
-		if err != nil {
-			yield("", err)
-			return
-		}
-		slices.Reverse(ids)
-		c.changeTasks(ctx, "purge", ids, yield)
+		c.removeSucceeded(ctx, "purge", f, func(*api.Task) bool { return true }, yield)
 	}
 }

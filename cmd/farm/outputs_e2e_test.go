@@ -96,12 +96,10 @@ func (f commandFarm) testRetry(t *testing.T) {
 	limitAfter("raised", "--timeout 3h", "", "3h0m0s", 1)
 	limitAfter("raised", "--timeout 2h", "keep their time limit of 3h0m0s", "3h0m0s", 2)
 
-	f.run(t, "", "run --id expired --max-failures -1 --grid n=1,2 -- false {n}").has(t, exitFailed)
-	f.run(t, "", "task remove expired.0").has(t, 0)
-	f.run(t, "", "job retry expired").has(t, exitFailed, "only some inputs run again")
-	f.run(t, "", "job wait expired").has(t, exitFailed)
-	f.run(t, "", "task remove expired.1/r1").has(t, 0)
-	f.run(t, "", "job retry expired").has(t, exitFailed, "nothing runs again")
+	f.run(t, "", "run --id tidied --max-failures -1 --grid n=1,2 -- false {n}").has(t, exitFailed)
+	f.run(t, "", "task remove tidied.0").has(t, 0, "a job keeps")
+	f.run(t, "", "job retry tidied").has(t, 0)
+	f.run(t, "", "job wait tidied").has(t, exitFailed)
 }
 
 func (f commandFarm) testInPlace(t *testing.T) {

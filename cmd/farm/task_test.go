@@ -30,7 +30,8 @@ func TestParkedTasks(t *testing.T) {
 	}
 	run("retry", "--all").check(t, 0, "b\n", "farm: retried 1 task\n")
 	f.tasks["a"].State, f.tasks["b"].State = "failed", "failed"
-	run("remove", "--all", "-o", "{{.id}}").check(t, 0, "b\na\n", "farm: removed 2 tasks\n")
+	run("remove", "--all", "-o", "{{.id}}").check(t, 0, "b\na\n",
+		"farm: the IDs of removed tasks no longer prevent duplicates; removed by source: unknown 2\nfarm: removed 2 tasks\n")
 	if f.tasks["a"] != nil || f.tasks["d"] == nil {
 		t.Errorf("%v", f.tasks)
 	}

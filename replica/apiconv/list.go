@@ -112,6 +112,8 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit
 		return false
+	case !t.Handling().ListedFor(q.Job != "", q.State != ""):
+		return false
 	case q.Key == "" && len(q.Needs) == 0:
 		return true
 	case t.Options == nil || q.Key != "" && q.Key != t.Options.Key:

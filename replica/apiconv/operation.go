@@ -88,6 +88,9 @@ func OperationOf(c *api.Call) *Operation {
 		if op.ListMapTasks.GetCheck() {
 			return &Operation{Reply: checkMapTasks(op.ListMapTasks)}
 		}
+		if op.ListMapTasks.GetSkipGap() {
+			return &Operation{Reply: skipGap(op.ListMapTasks)}
+		}
 		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}

@@ -22,6 +22,7 @@ type traits struct {
 	source   source.Source
 	hearing  source.Hearing
 	caveat   caveat
+	handling scheduler.Handling
 	pooled   bool // the scope lacks the names of the namespaces, see pool.go
 	wait     scheduler.WaitReason
 }
@@ -47,6 +48,10 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
 	}
 	x.source, x.hearing = t.Source(), t.Hearing()
+	x.handling = t.Handling()
+	if x.handling != scheduler.Unhandled { // the hearings are the parts of the failures in the status
+		x.hearing = 0
+	}
 	if x.answered { // its texts would use up the classes
 		x.cause = kinds.ReturnedError
 	}
@@ -54,7 +59,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 }
 
 func (x *traits) appendKey(b []byte) []byte {
-	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing), byte(x.caveat)), x.troubled)
+	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing), byte(x.caveat), byte(x.handling)), x.troubled)
 	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }

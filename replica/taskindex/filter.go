@@ -20,22 +20,24 @@ const MaxFilterBytes = 32 << 10
 
 // filter has the conditions of a search. A zero field is no condition, except for until.
 type filter struct {
-	token        *scheduler.Token
-	scope        scheduler.Scope // without a namespace
-	namespaces   *group.Filter
-	state        scheduler.TaskState
-	retrying     bool
-	hearing      source.Hearing
-	caveat       caveat
-	hasSource    func(source.Source) bool
-	skipsTimers  bool
-	otherThan    scheduler.TaskState
-	cause        string // a kind, or the cause of a group
-	details      string // pattern for matchesCause, if the request asks for only a part of the group
-	waiting      string
-	text         string // in lower case
-	names        []name
-	since, until int64 // log times
+	token         *scheduler.Token
+	scope         scheduler.Scope // without a namespace
+	namespaces    *group.Filter
+	state         scheduler.TaskState
+	retrying      bool
+	hearing       source.Hearing
+	caveat        caveat
+	hasSource     func(source.Source) bool
+	skipsTimers   bool
+	hasJob        bool // the names include a job
+	onlyUnhandled bool // see scheduler.Handling
+	otherThan     scheduler.TaskState
+	cause         string // a kind, or the cause of a group
+	details       string // pattern for matchesCause, if the request asks for only a part of the group
+	waiting       string
+	text          string // in lower case
+	names         []name
+	since, until  int64 // log times
 }
 
 // newFilter returns the filter of a request. An error describes a mistake in the request.
@@ -59,6 +61,7 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	if q.Source != "" {
 		f.hasSource = func(s source.Source) bool { return s.String() == q.Source }
 	}
+	f.hasJob = l.GetJob() != ""
 	f.retrying = l.GetState() == "retrying"
 	f.hearing = hearings[l.GetState()]
 	if f.hearing != 0 {
@@ -108,6 +111,8 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
 	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state, f.hasSource != nil && !f.hasSource(x.source):
+		return false
+	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != scheduler.Unhandled:
 		return false
 	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false

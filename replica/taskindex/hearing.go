@@ -9,7 +9,7 @@ import (
 // hearings has the parts of the failed tasks that a search takes as its state.
 var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}
 
-// Heard moves a finished task to the class of its new hearing or caveat. The scheduler calls it.
+// Heard moves a finished task to the class of its new hearing, handling or caveat. The scheduler calls it.
 func (d *contents) Heard(t *scheduler.TaskRecord) {
 	d.Removed(t.ID, t.Finished)
 	d.insert(t)

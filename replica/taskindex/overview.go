@@ -153,6 +153,9 @@ func (o *overviewer) addFinished() {
 	var calls, awaited uint64
 	var withCaveat [caveats]uint64
 	o.eachVisible(func(c *class, tasks uint64) {
+		if c.handling != scheduler.Unhandled {
+			return
+		}
 		withCaveat[c.caveat] += tasks
 		if c.answered {
 			o.out.Answers += tasks
@@ -181,7 +184,7 @@ func (o *overviewer) addFinished() {
 	if len(groups) == 0 {
 		return
 	}
-	failed := o.selectClasses(&filter{token: o.token, state: scheduler.Failed})
+	failed := o.selectClasses(&filter{token: o.token, state: scheduler.Failed, onlyUnhandled: true})
 	for _, g := range largest(groups) {
 		o.findNewest(g, failed)
 		if g.Task != "" { // its tasks can have gone meanwhile

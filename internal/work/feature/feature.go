@@ -81,6 +81,7 @@ const (
 
 	PausedRestores // a restored farm can begin paused
 	StoreEvery     // a loop can store its variables only now and then
+	KeptFailures   // a job keeps the records of its removed failures
 
 	count
 )
@@ -164,6 +165,7 @@ var table = [count]struct {
 
 	PausedRestores: {10, "only a paused restore can be unpaused, and that needs", ""},
 	StoreEvery:     {10, "--store-every (StoreEvery) needs", "leave it out"},
+	KeptFailures:   {level: 10},
 }
 
 // Level returns the first feature level that has the feature.

@@ -94,7 +94,6 @@ func testRemoveJob(t *testing.T, s *suite) {
 	if err := s.Drop(ctx, list[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	inspect("", 10_000)
 	if err := s.RemoveJob(ctx, id); err != nil {
 		t.Fatal(err)
 	}

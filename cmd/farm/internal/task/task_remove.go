@@ -10,6 +10,8 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/work/feature"
+	"farm/internal/work/remark"
+	"farm/internal/work/source"
 	"farm/tasks"
 )
 
@@ -19,7 +21,8 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 		description: "Without this command, farm removes tasks at the end of their retention period (--keep). A task runs again if its ID is submitted " +
 			"after its removal, so succeeded tasks need --force. There are two exceptions. The command removes a succeeded task that has created files, " +
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
-			"the tasks that have no --keep. The ID of a loop ends it for good.",
+			"the tasks that have no --keep. The ID of a loop ends it for good. " +
+			"A job keeps the inputs, results and IDs of its failed and cancelled tasks until \"farm job remove\". A selection counts its tasks by source.",
 		flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove succeeded tasks, with their results and the protection of their IDs", Destination: &force}},
 		changeSelected: func(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
 			switch {
@@ -70,6 +73,8 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 
 // purgeWithoutKeep removes the selected tasks that have neither files nor a retention period of their own.
 func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Filter, yield func(string, error) bool) {
+	removed := source.Counts{}
+	defer func() { remark.Tell(ctx, removed.Removal()) }()
 	for cursor, more := "", true; more; more = cursor != "" {
 		page, err := conn.Search(ctx, f, cursor)
 		if err != nil {
@@ -88,6 +93,9 @@ func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Fil
 			if err != nil && !errors.Is(err, tasks.ErrConflict) {
 				yield("", err)
 				return
+			}
+			if err == nil {
+				removed[source.Named(t.Source)]++
 			}
 			if !yield(t.ID, err) {
 				return

@@ -16,9 +16,9 @@ import (
 //
 // Invariants:
 //
-//   - Each input has exactly one result, and results come in the order of the inputs. The tasks that have joined the job follow.
+//   - Each input of a kept task has exactly one result, and results come in the order of the inputs. The tasks that have joined the job follow.
 //   - A failed input has the outcome of its newest retry.
-//   - Results that end without an error are complete.
+//   - Results that end without an error are complete. The results behind a gap come before its error.
 //   - A Reader has no goroutine, and allocates nothing for an input that has succeeded in a batch.
 type Reader struct {
 	farm  record.Farm
@@ -30,6 +30,7 @@ type Reader struct {
 	input    Input  // the next one of that task
 	position uint64 // of that input
 	result   Result
+	gaps     record.Gaps
 
 	joined *joined // nil before the end of the inputs
 
@@ -47,6 +48,7 @@ type Task struct {
 	*api.Task
 	Known      []json.RawMessage // begins with its inputs; nil if only failures need theirs
 	WithStderr bool              // its results get its standard error
+	Skipped    uint64            // number of the inputs before it whose tasks farm does not have
 }
 
 // Options say what a Reader returns besides the outcomes of inputs.
@@ -78,7 +80,7 @@ func (r *Reader) Next(ctx context.Context) (*Result, error) {
 		err = r.addStderr(ctx)
 	}
 	if !more || err != nil {
-		return nil, err
+		return nil, r.gaps.Report(err)
 	}
 	return &r.result, nil
 }
@@ -119,6 +121,8 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 	if t.Task == nil || err != nil {
 		return false, err
 	}
+	r.gaps.Add(r.position, r.position+t.Skipped)
+	r.position += t.Skipped
 	r.task, r.input = t, Input{Task: t.Task, Of: len(t.Results)}
 	switch {
 	case t.State != record.Succeeded:

@@ -28,19 +28,34 @@ func NewStored(farm record.Farm, job record.Job, keepInputs bool) *Stored {
 }
 
 // Next implements Tasks. After the last task it returns an error if the job lacks the end of its input.
-func (s *Stored) Next(ctx context.Context, first uint64) (t Task, err error) {
+func (s *Stored) Next(ctx context.Context, first uint64) (Task, error) {
 	if !s.hasMore(first) {
 		return Task{}, record.Incomplete(s.job.Incomplete)
 	}
+	for position := first; ; {
+		t, err := s.wait(ctx, position)
+		if !errors.Is(err, conn.ErrNotFound) {
+			s.tasks++
+			t.Skipped = position - first
+			return t, err
+		}
+		position, err = s.farm.BehindGap(ctx, s.job.Id, position)
+		if err != nil {
+			return Task{}, err
+		}
+		if position == 0 {
+			return Task{}, s.explainMissing(ctx, first)
+		}
+	}
+}
+
+// wait returns the task that begins with an input, once it has ended.
+func (s *Stored) wait(ctx context.Context, first uint64) (t Task, err error) {
 	if s.pages != nil {
 		t.Task, t.Known, err = s.pages.Wait(ctx, first)
 	} else {
 		t.Task, err = s.farm.WaitTask(ctx, record.TaskID(s.job.Id, first))
 	}
-	if errors.Is(err, conn.ErrNotFound) {
-		return Task{}, s.explainMissing(ctx, first)
-	}
-	s.tasks++
 	return t, err
 }
 

@@ -1,0 +1,25 @@
+package source
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Counts has a number of tasks for each result of Named.
+type Counts map[Source]int
+
+// Removal returns the remark about the removal of the tasks, or "" if there are none.
+func (c Counts) Removal() string {
+	if len(c) == 0 {
+		return ""
+	}
+	var parts []string
+	for _, s := range slices.Sorted(maps.Keys(c)) {
+		name := cmp.Or(s.String(), "unknown") // leaders before level 9 report no source
+		parts = append(parts, fmt.Sprintf("%s %d", name, c[s]))
+	}
+	return "the IDs of removed tasks no longer prevent duplicates; removed by source: " + strings.Join(parts, ", ")
+}

@@ -1,0 +1,41 @@
+package apiconv
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+// Level 9 deletes a removed batch, so the search needs two requests.
+func TestSearchCrossesALongGap(t *testing.T) {
+	const last = maxGapProbes + 10
+	s, err := scheduler.Load(memoryRecords{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	batch := func(first, inputs uint64) *scheduler.Submit {
+		body, _ := proto.Marshal(&api.Work{First: first, Inputs: slices.Repeat([][]byte{[]byte("1")}, int(inputs))})
+		return &scheduler.Submit{ID: mapTaskID("j", first), Job: "j", Kind: scheduler.Run, Body: body, Inputs: inputs,
+			Options: &scheduler.TaskOptions{Span: scheduler.Span{First: first, Count: inputs}}}
+	}
+	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: 9}, &scheduler.OpenJob{ID: "j"}, batch(0, last), batch(last, 1),
+		batch(last+2, 1), &scheduler.Cancel{ID: "j.0"}, &scheduler.RemoveTask{ID: "j.0"}} {
+		if r := s.Step(c); r.Code != scheduler.OK {
+			t.Fatalf("%T: %+v", c, r)
+		}
+	}
+	for from, want := range map[uint64]*api.TaskList{
+		0:            {Next: fmt.Sprint(maxGapProbes)},
+		maxGapProbes: {Tasks: []*api.Task{{Id: mapTaskID("j", last), First: last}}},
+		last + 1:     {}, // this input is still on its way
+	} {
+		if got := skipGap(&api.ListMapTasks{Job: "j", First: from})(s).GetTasks(); !proto.Equal(got, want) {
+			t.Errorf("from %d: %v, want %v", from, got, want)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package taskindex
+
+import (
+	"strings"
+	"testing"
+
+	"farm/api"
+	"farm/scheduler"
+)
+
+func TestHandledFailureIsNoProblem(t *testing.T) {
+	f := newIndexedState(t, scheduler.NewestLevel)
+	f.apply(workerUp("w", 4), &scheduler.OpenJob{ID: "j"}, &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Inputs: 1},
+		&scheduler.SealJob{ID: "j", Total: 1})
+	f.apply(f.report("j.0", "panic: no"))
+	list := func(q *api.ListTasks) string {
+		ids, _ := f.searchAll(&api.SearchTasks{List: q}, nil)
+		return strings.Join(ids, " ")
+	}
+	for _, c := range []struct {
+		command         scheduler.Command
+		problems        uint64
+		failed, unheard string
+	}{
+		{&scheduler.Tick{}, 1, "j.0", "j.0"},
+		{&scheduler.Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Items: []scheduler.Replacement{{ID: "j.0/r1"}}}, 0, "j.0", ""},
+		{&scheduler.RemoveTask{ID: "j.0"}, 0, "", ""},
+	} {
+		f.apply(c.command)
+		for range 2 { // also after a restart
+			if o := f.ask(overviewCall, nil).GetOverview(); o.Tasks["failed"] != c.problems || uint64(len(o.Failures)) != c.problems {
+				t.Errorf("after %T, the overview has %v and %v", c.command, o.Tasks, o.Failures)
+			}
+			failed, unheard := list(&api.ListTasks{State: "failed", Job: "j"}), list(&api.ListTasks{State: "unheard"})
+			if failed != c.failed || unheard != c.unheard {
+				t.Errorf("after %T, the failed tasks are %q, and the unheard ones %q", c.command, failed, unheard)
+			}
+			if all := list(&api.ListTasks{Job: "j"}); !strings.HasSuffix(all, "j.0") {
+				t.Errorf("after %T, the job has the tasks %q", c.command, all)
+			}
+			f.reload()
+			f.index.Build(t.Context())
+		}
+	}
+}
