@@ -113,6 +113,7 @@ const (
 	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
 	// With LIMIT: other work has reached the limit, so the same request can succeed later.
 	Reason_NO_ROOM     Reason = 10
+	Reason_NO_METHOD   Reason = 80  // with NOT_FOUND: the namespace of a read has no deployment, or the deployment lacks the method
 	Reason_JOB_STOPPED Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
 )
 
@@ -124,6 +125,7 @@ var (
 		2:   "UPLOADS_FULL",
 		3:   "UNKNOWN_CALL",
 		10:  "NO_ROOM",
+		80:  "NO_METHOD",
 		700: "JOB_STOPPED",
 	}
 	Reason_value = map[string]int32{
@@ -132,6 +134,7 @@ var (
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
 		"NO_ROOM":            10,
+		"NO_METHOD":          80,
 		"JOB_STOPPED":        700,
 	}
 )
@@ -349,8 +352,11 @@ func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
 }
 
 type Calls struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Calls         []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Calls []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	// Numbers of earlier calls of ReadObject for which nobody waits any more. Each still gets one reply. Nodes before
+	// feature level 10 ignore the field.
+	Abandoned     []uint64 `protobuf:"varint,80,rep,packed,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +394,13 @@ func (*Calls) Descriptor() ([]byte, []int) {
 func (x *Calls) GetCalls() []*Call {
 	if x != nil {
 		return x.Calls
+	}
+	return nil
+}
+
+func (x *Calls) GetAbandoned() []uint64 {
+	if x != nil {
+		return x.Abandoned
 	}
 	return nil
 }
@@ -20281,9 +20294,10 @@ var File_farm_proto protoreflect.FileDescriptor
 const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"farm.proto\x12\afarm.v1\",\n" +
+	"farm.proto\x12\afarm.v1\"J\n" +
 	"\x05Calls\x12#\n" +
-	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
+	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\x12\x1c\n" +
+	"\tabandoned\x18P \x03(\x04R\tabandoned\"3\n" +
 	"\aReplies\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x98 \n" +
 	"\x04Call\x12\x10\n" +
@@ -22121,14 +22135,15 @@ const file_farm_proto_rawDesc = "" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
 	"\x06DENIED\x10\b\x12\r\n" +
-	"\tDATA_LOST\x10\t*w\n" +
+	"\tDATA_LOST\x10\t*\x86\x01\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
 	"\fUNKNOWN_CALL\x10\x03\x12\v\n" +
 	"\aNO_ROOM\x10\n" +
-	"\x12\x10\n" +
+	"\x12\r\n" +
+	"\tNO_METHOD\x10P\x12\x10\n" +
 	"\vJOB_STOPPED\x10\xbc\x05*\xb9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +

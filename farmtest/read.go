@@ -42,7 +42,8 @@ func (f *Farm) Read(namespace string, method any, args ...any) (result any, err 
 	})
 	f.must(object.Load())
 	if len(changed) > 0 {
-		f.t.Fatalf("farmtest: %s has changed the field %s, which a read must not do", name, strings.Join(changed, ", "))
+		const remedy = "work on a clone; append and proto.Marshal also write to their argument"
+		f.t.Fatalf("farmtest: %s has changed the field %s, which a read must not do: "+remedy, name, strings.Join(changed, ", "))
 	}
 	if !r.IsEmpty() {
 		f.t.Fatalf("farmtest: %s has sent a message, cancelled a timer or removed its namespace, which a read must not do", name)

@@ -25,6 +25,9 @@ var (
 	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue. Nodes
 	// of earlier releases do not tell the difference.
 	ErrNoRoom = conn.ErrNoRoom
+	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Without it, the object
+	// is missing. Nodes of earlier releases do not tell the difference.
+	ErrNoMethod = conn.ErrNoMethod
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
 	ErrInvalid = conn.ErrInvalid
 	// ErrUnavailable is returned if no node answered within Options.Timeout. The farm may have

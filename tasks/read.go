@@ -27,9 +27,11 @@ const readGrace = time.Second
 // the options for queues, workers, retries and retention, so one declaration serves calls and reads.
 // It refuses an ID, Args, Grants, start times and dependencies.
 //
-// Errors include ErrNotFound for a missing object, ErrConflict for a method without the mark,
-// ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a *TaskError, whose kind is
-// "not-allowed" if the method has changed a field or sent a message. Reads need feature level 9.
+// The read ends on its worker when ctx ends.
+//
+// Errors include ErrNotFound for a missing object, ErrNoMethod, ErrConflict for a method without the
+// mark, ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a *TaskError, whose
+// kind is "not-allowed" if the method has changed a field or sent a message. Reads need feature level 9.
 func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	q, err := t.readRequest()
 	if err != nil {

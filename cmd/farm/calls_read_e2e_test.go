@@ -47,6 +47,7 @@ func (s tillShop) reads() {
 	get("1/call/Till.Refuse?input="+url.QueryEscape(`["no",1]`), http.StatusUnprocessableEntity, `{"kind":"error","message":"no"}`)
 	get("1/call/Till.Jam", http.StatusMethodNotAllowed, "//farm:read")
 	get("1/call/Till.Last", http.StatusForbidden, "method Till.Last")
+	s.front("Till.Gone").request(http.MethodGet, "namespaces/till-read1/call/Till.Gone", "", "", http.StatusNotFound, `"code":"no-method"`)
 	get("0/call/Till.Add?input=0", http.StatusNotFound, "there is no object")
 
 	left, err := s.client.List(ctx, tasks.Filter{Namespace: "till-read*"})

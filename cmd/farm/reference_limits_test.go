@@ -186,7 +186,7 @@ var limitTables = []struct {
 		{"named timers and expected replies of one namespace", "scheduler.maxTies", "number"},
 		{"arguments of a read", "internal/work/kinds.MaxReadArguments", "bytes"},
 		{"result of a read", "internal/work/kinds.MaxReadResult", "bytes"},
-		{"unanswered reads of a farm; one token gets half", "replica/internal/reads.maxReads", "number"},
+		{"unanswered reads of a farm; one token gets half, and less busy objects a reserve of 50%", "replica/internal/reads.maxReads", "number"},
 		{"their arguments, and the fields that were sent for them; one token gets half", "replica/internal/reads.maxBytes", "bytes"},
 		{"patterns that are deployed together", "internal/work/kinds.MaxServicePatterns", "number"},
 		{"`--slots` of a deployment", "internal/work/kinds.MaxDeployedSlots", "number"},

@@ -120,7 +120,7 @@ groups:
           description: "See: farm status"
 
       - alert: FarmWorkStopped
-        expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job|loop|lost"}) > 0
+        expr: max by (job, kind) (farm_problems{kind=~"stuck|schedule|job|loop|reads|lost"}) > 0
         for: 5m
         labels:
           severity: critical

@@ -18,7 +18,7 @@ type readCounters struct {
 }
 
 func newReadCounters(r *prometheus.Registry) *readCounters {
-	reads := prometheus.CounterOpts{Name: "farm_reads_total", Help: "Reads of deployed objects that have ended: succeeded, error, failed, not-found, refused or timeout."}
+	reads := prometheus.CounterOpts{Name: "farm_reads_total", Help: "Reads of deployed objects that have ended: succeeded, error, failed, not-found, refused, timeout or abandoned."}
 	run := prometheus.HistogramOpts{Name: "farm_read_run_seconds", Help: "Time of a read of a deployed object, as its worker has measured it.", Buckets: taskBuckets}
 	c := &readCounters{
 		reads: prometheus.NewCounterVec(reads, []string{"deployment", "method", "result"}),

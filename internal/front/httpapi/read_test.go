@@ -38,3 +38,11 @@ func TestLargeReadsReserveMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestAllowNamesHead(t *testing.T) {
+	answer := httptest.NewRecorder()
+	New(t.Context(), Setup{}).ServeHTTP(answer, httptest.NewRequest(http.MethodDelete, Prefix+"namespaces/a/call/A.Get", nil))
+	if got := answer.Header().Get("Allow"); got != "POST, GET, HEAD" {
+		t.Errorf("the route allows %s", got)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +105,7 @@ func New(ctx context.Context, setup Setup) *Server {
 	}
 	for path, allowed := range methods {
 		s.mux.HandleFunc(Prefix+path, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Allow", strings.Join(allowed, ", "))
+			w.Header().Set("Allow", strings.Join(withHead(allowed), ", "))
 			writeError(w, refuse(http.StatusMethodNotAllowed, "this path needs the method %s, not %s", strings.Join(allowed, " or "), names.Quote(r.Method)))
 		})
 	}
@@ -112,6 +113,15 @@ func New(ctx context.Context, setup Setup) *Server {
 		writeError(w, refuse(http.StatusNotFound, "farm has no route %s; write a slash in an ID as %%2F", names.Quote(r.URL.Path)))
 	})
 	return s
+}
+
+// withHead adds HEAD to the methods of a path if they include GET, because each such route serves both.
+func withHead(methods []string) []string {
+	i := slices.Index(methods, http.MethodGet)
+	if i < 0 {
+		return methods
+	}
+	return slices.Insert(slices.Clone(methods), i+1, http.MethodHead)
 }
 
 // ServeHTTP implements http.Handler.

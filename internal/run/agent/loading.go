@@ -60,6 +60,7 @@ func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
 
 // FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers until ctx ends or
 // stop returns true. It returns an error only then, or at once for a lost chunk or a lack of memory.
+// A read repeats no transfer, and gets ErrReadAgain.
 // The caller must not hold the lock.
 func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
 	l := load{agent: g, attempt: a, items: map[string]*attempts.LargeItem{}, stop: stop}
@@ -79,6 +80,9 @@ func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[s
 		}
 		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
 			return err
+		}
+		if a.IsRead() {
+			return fmt.Errorf("%w: %w", ErrReadAgain, err)
 		}
 		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", a.Namespace.Name, "error", err, "retry_in", delay)
 		if !WaitAndDouble(ctx, &delay) {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -15,6 +16,11 @@ import (
 
 // copiesPart divides Config.CacheBytes to give the further memory for the copies that reads use.
 const copiesPart = 4
+
+// ErrReadAgain reports that the leader must send a read again, with the present version of its object.
+// Calls go on beside a read, and the farm keeps only the chunks of the last versions. So a read that
+// has had to wait can ask for chunks that will never come.
+var ErrReadAgain = errors.New("the worker cannot get this version of the object")
 
 // readSlots returns api.Hello.ReadSlots. The caller must hold the lock.
 func (g *Agent) readSlots() uint32 {
@@ -37,7 +43,7 @@ func (g *Agent) startReads() {
 	}
 }
 
-// passSlowReads starts further reads beside those that have turned out to be slow.
+// passSlowReads starts further reads beside the reads and calls that have turned out to be slow.
 func (g *Agent) passSlowReads() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

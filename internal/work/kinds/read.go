@@ -5,7 +5,10 @@ const (
 	MaxReadArguments = 128 << 10 // bytes
 	MaxReadResult    = 4 << 20   // bytes
 
-	// SmallObjectBytes is the size of the largest object that is cheap to decode twice. The reads of
-	// a larger object use the process of its calls, and so take turns with them.
+	// TinyObjectBytes is the size of the largest object that is cheap to decode after each change.
+	// The reads of a larger object use the decoded fields of its calls, and so take turns with them.
+	TinyObjectBytes = 16 << 10
+	// SmallObjectBytes is the size of the largest object that a worker decodes twice, if its reads and
+	// calls would otherwise wait long for each other.
 	SmallObjectBytes = 1 << 20
 )

@@ -33,13 +33,14 @@ const (
 	Loop     Kind = "loop"     // a loop has failed, or cannot submit its cells
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
+	Reads    Kind = "reads"    // reads of a deployment keep timing out, or have no worker
 	Retrying Kind = "retrying" // attempts fail, and their tasks have retries left
 	Failed   Kind = "failed"   // tasks have failed for good
 	Lost     Kind = "lost"     // a limit has removed failed tasks before the end of their retention period
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Slow, Slots, Retrying, Failed, Lost}
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Loop, Slow, Slots, Reads, Retrying, Failed, Lost}
 
 // The points at which a state becomes a problem.
 const (
@@ -73,6 +74,8 @@ type Facts struct {
 	SlotOccupants map[string][]SlotOccupant
 	// Shortages has a list for the ID of each worker.
 	Shortages map[string][]*api.SlotShortage
+	// Reads has the methods without a worker first.
+	Reads []FailingReads
 	// LostUsers names what has lost chunks, as in "job render".
 	LostUsers []string
 }
@@ -106,6 +109,7 @@ func Find(facts Facts) []*api.Problem {
 	f.stalledJobs()
 	f.loops()
 	f.heldSlots()
+	f.reads()
 	f.failures()
 	f.lostFailures()
 	f.expiredFailures()

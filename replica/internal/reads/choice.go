@@ -3,26 +3,36 @@ package reads
 import (
 	"hash/crc32"
 	"slices"
+	"time"
 
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
 
+// calmTime is the time without a change after which it pays to decode an object on further workers.
+const calmTime = 10 * time.Second
+
 // choose returns the worker for a read, or nil.
 //
-// A large object is read at its home, which is its holder if possible, so that no second worker
-// loads it. A small object prefers the leader's own worker, which saves two messages. When that
-// worker is busy, the read goes home, unless the home is much busier than another worker.
+// The home of an object is its holder if possible, whose process has the decoded fields. A large
+// object is read only there, so that no second worker loads it. A tiny object prefers the leader's own
+// worker, which saves two messages. An object between these sizes prefers its home, and stays there
+// while it changes, because another worker would decode each version. Other reads leave a home that
+// is much busier than another worker.
 func (t *Table) choose(s *scheduler.State, n *scheduler.NamespaceRecord, r *read) *Worker {
-	isSmall := n.Bytes <= kinds.SmallObjectBytes
-	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isSmall && own.hasFreeSlot() {
+	isTiny, isLarge := n.Bytes <= kinds.TinyObjectBytes, n.Bytes > kinds.SmallObjectBytes
+	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isTiny && own.hasFreeSlot() {
 		return own
 	}
 	home := t.suited(s, s.Worker(n.Worker), r)
 	if home == nil {
 		home = t.firstSuited(s, uint64(crc32.ChecksumIEEE([]byte(n.Name))), r)
 	}
-	if home == nil || !isSmall || home.hasFreeSlot() {
+	if home == nil || isLarge || home.hasFreeSlot() {
+		return home
+	}
+	isChanging := time.Duration(t.store.Clock.LogTime()-n.Changed) < calmTime
+	if !isTiny && isChanging {
 		return home
 	}
 	if other := t.firstSuited(s, t.lastNumber, r); 2*len(other.reads)*home.slots < len(home.reads)*other.slots {

@@ -70,11 +70,11 @@ func newVersion(s *scheduler.State, d *scheduler.Deployment) (*version, error) {
 func (t *Table) versionFor(s *scheduler.State, q *api.ReadObject) (*version, *api.Error) {
 	d := s.DeploymentOf(q.Namespace)
 	if d == nil {
-		return nil, errs.API(api.Code_NOT_FOUND, `namespace %s has no deployment: use "farm deploy"`, q.Namespace)
+		return nil, noMethod(`namespace %s has no deployment: use "farm deploy"`, q.Namespace)
 	}
 	if _, found := slices.BinarySearch(d.Methods, q.Method); !found {
 		const text = `version %d of the deployment %s has no method %.200s: "farm deployment show" lists the methods`
-		return nil, errs.API(api.Code_NOT_FOUND, text, d.Version, d.Pattern, q.Method)
+		return nil, noMethod(text, d.Version, d.Pattern, q.Method)
 	}
 	v := t.versions[d.Pattern]
 	if v == nil || v.Deployment != d {
@@ -90,6 +90,13 @@ func (t *Table) versionFor(s *scheduler.State, q *api.ReadObject) (*version, *ap
 		return nil, errs.API(api.Code_CONFLICT, text, q.Method, d.Version, d.Pattern, schema.ReadMark)
 	}
 	return v, nil
+}
+
+// noMethod returns a refusal that a program can tell from a missing object.
+func noMethod(format string, args ...any) *api.Error {
+	e := errs.API(api.Code_NOT_FOUND, format, args...)
+	e.Reason = api.Reason_NO_METHOD
+	return e
 }
 
 // outcomeOf returns the reply for the report of a worker.

@@ -14,12 +14,6 @@ import (
 	"farm/scheduler"
 )
 
-// Limits of the unanswered reads of a farm. One token gets half of each.
-const (
-	maxReads = 4096
-	maxBytes = 128 << 20 // of their arguments, and of the items that were sent for them
-)
-
 // Request is a read whose token has been checked.
 type Request struct {
 	*api.ReadObject
@@ -41,16 +35,15 @@ type Table struct {
 
 	mu         sync.Mutex
 	open       map[*read]bool
-	total      use
-	byToken    map[string]use
+	allowance  allowance
 	workers    map[string]*Worker
 	versions   map[string]*version // by pattern
 	lastNumber uint64
 	ended      []*read // their Done follows when the locks are free
-}
 
-// use is a part of the limits.
-type use struct{ reads, bytes int }
+	late     setbacks // reads that a worker has not answered in time
+	unplaced setbacks // reads for which there was no worker
+}
 
 // read is an unanswered request.
 type read struct {
@@ -58,6 +51,7 @@ type read struct {
 	work     []byte // encoded api.Work
 	timeout  time.Duration
 	deadline time.Time
+	owners   owners
 	used     use
 	version  *version // nil unless it permits the read
 
@@ -69,13 +63,23 @@ type read struct {
 	unfit    *api.Task // the failure on the last one, if that would recur
 	obstacle string    // for the error after the timeout
 
+	lacksWorker bool // no worker could run it at the last try
+
 	outcome *api.Task
 	refusal *api.Error
 }
 
 // New returns an empty table.
 func New(st *store.Store) *Table {
-	return &Table{store: st, open: map[*read]bool{}, byToken: map[string]use{}, workers: map[string]*Worker{}, versions: map[string]*version{}}
+	return &Table{
+		store:     st,
+		open:      map[*read]bool{},
+		allowance: newAllowance(),
+		workers:   map[string]*Worker{},
+		versions:  map[string]*version{},
+		late:      setbacks{},
+		unplaced:  setbacks{},
+	}
 }
 
 // update calls f with both locks, and then answers the reads that f has ended. It returns false
@@ -125,6 +129,7 @@ func (t *Table) place(s *scheduler.State, r *read) {
 		t.refuse(r, errs.NoRoom("too many reads are not answered yet: the limit is %d reads with %d MiB, and half of that for one token", maxReads, maxBytes>>20))
 		return
 	}
+	r.lacksWorker = false
 	switch w := t.choose(s, n, r); {
 	case w != nil:
 		t.send(s, n, r, w)
@@ -134,6 +139,8 @@ func (t *Table) place(s *scheduler.State, r *read) {
 		r.avoided = nil
 	default:
 		r.obstacle = `no connected worker of this release meets the needs of the deployment; see "farm status"`
+		r.lacksWorker = true
+		t.unplaced.add(r, time.Now())
 	}
 }
 
@@ -142,10 +149,8 @@ func (t *Table) admit(r *read) bool {
 	if t.open[r] {
 		return true
 	}
-	own := t.byToken[r.By]
-	farmIsFull := t.total.reads >= maxReads || t.total.bytes >= maxBytes
-	tokenIsFull := own.reads >= maxReads/2 || own.bytes >= maxBytes/2
-	if farmIsFull || tokenIsFull {
+	r.owners = owners{token: r.By, deployment: r.version.Pattern, object: r.Namespace}
+	if !t.allowance.admits(r.owners) {
 		return false
 	}
 	t.open[r] = true
@@ -154,14 +159,8 @@ func (t *Table) admit(r *read) bool {
 }
 
 func (t *Table) setUse(r *read, now use) {
-	change := func(u use) use {
-		return use{reads: u.reads + now.reads - r.used.reads, bytes: u.bytes + now.bytes - r.used.bytes}
-	}
-	t.total, t.byToken[r.By] = change(t.total), change(t.byToken[r.By])
+	t.allowance.replace(r.owners, r.used, now)
 	r.used = now
-	if t.byToken[r.By].reads == 0 {
-		delete(t.byToken, r.By)
-	}
 }
 
 // Review ends the reads that are late or abandoned, and places those with a lost worker or old code.
@@ -176,10 +175,10 @@ func (t *Table) Review(now time.Time) {
 	t.update(func(s *scheduler.State) {
 		for r := range t.open {
 			switch {
-			case r.Abandoned():
-				t.refuse(r, errs.API(api.Code_UNAVAILABLE, "the client has gone"))
 			case now.After(r.deadline):
-				t.refuse(r, r.lateness())
+				t.timeOut(r, now)
+			case r.Abandoned():
+				t.abandon(r, now)
 			case !t.store.Leads():
 				t.refuse(r, errs.API(api.Code_NOT_LEADER, "node %s is not the leader", t.store.ID))
 			case r.worker == nil || t.connected(s.Worker(r.worker.id)) != r.worker || r.hasOldCode(s):
@@ -188,6 +187,23 @@ func (t *Table) Review(now time.Time) {
 			}
 		}
 	})
+}
+
+// timeOut ends a read whose time is over.
+func (t *Table) timeOut(r *read, now time.Time) {
+	if !r.lacksWorker {
+		t.late.add(r, now)
+	}
+	t.refuse(r, r.lateness())
+}
+
+// abandon ends a read whose caller has left.
+func (t *Table) abandon(r *read, now time.Time) {
+	if !r.lacksWorker && r.hasWaitedLong(now) {
+		t.late.add(r, now)
+	}
+	r.refusal = errs.API(api.Code_UNAVAILABLE, "the client has gone")
+	t.end(r, "abandoned")
 }
 
 // hasOldCode reports whether the deployment has changed since the read was placed.
@@ -212,6 +228,7 @@ func (t *Table) refuse(r *read, e *api.Error) {
 
 func (t *Table) answer(r *read, outcome *api.Task) {
 	r.outcome = outcome
+	t.late.addAnswer(r)
 	result := outcome.State
 	if outcome.Error.GetKind() == kinds.ReturnedError {
 		result = "error"

@@ -80,9 +80,26 @@ func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, 
 	t.lastNumber++
 	r.worker, r.number, r.chunks = w, t.lastNumber, w.copies[n.Name].chunks
 	w.reads[r.number] = r
-	a := &api.Assign{Read: r.number, Namespace: n.Name, Load: load, Work: slices.Concat(r.work, v.Body), Timeout: int64(2 * r.timeout), // Review comes first
-		Kind: string(kinds.Program), Deployment: v.Pattern, Attached: v.attached, Resources: v.resources, Grants: v.grants, By: v.By, Cluster: s.Cluster(),
-		MayBlameWorker: true, MayRemove: true, MayTie: true, MayRenumber: true} // without these, the program would ask for an upgrade
+	a := &api.Assign{
+		Read:       r.number,
+		Namespace:  n.Name,
+		Load:       load,
+		Work:       slices.Concat(r.work, v.Body),
+		Timeout:    int64(2 * r.timeout), // Review comes first
+		Kind:       string(kinds.Program),
+		Deployment: v.Pattern,
+		Attached:   v.attached,
+		Resources:  v.resources,
+		Grants:     v.grants,
+		By:         v.By,
+		Cluster:    s.Cluster(),
+
+		// Without these, the program would ask for an upgrade.
+		MayBlameWorker: true,
+		MayRemove:      true,
+		MayTie:         true,
+		MayRenumber:    true,
+	}
 	w.push(&api.Instruction{Do: &api.Instruction_Assign{Assign: a}})
 }
 

@@ -63,10 +63,18 @@ func (h *forwarder) add(c *Call) {
 // run forwards calls until ctx ends.
 func (h *forwarder) run(ctx context.Context) {
 	defer h.closeLink()
+	var search <-chan time.Time // nil unless the leader has reads of objects from this node
 	for {
+		if search == nil && h.leader.hasReads() {
+			search = time.After(abandonedEvery)
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-search:
+			search = nil
+			h.leader.reportAbandoned()
+			continue
 		case <-h.arrived:
 		case <-h.returned:
 			select { // a new call does not wait for the returned ones
@@ -153,6 +161,8 @@ type leaderLink struct {
 	pending map[uint64]*Call
 	closed  bool
 
+	objectReads map[uint64]*Call // the pending reads of objects, until reportAbandoned has named them
+
 	keptBytes int64 // size of the pending calls that have their data but no credit; only receive uses it
 }
 
@@ -161,7 +171,7 @@ func (h *forwarder) openLink(ctx context.Context, to peers.Peer) (*leaderLink, e
 	if err != nil {
 		return nil, err
 	}
-	l := &leaderLink{h: h, to: to, pending: map[uint64]*Call{}}
+	l := &leaderLink{h: h, to: to, pending: map[uint64]*Call{}, objectReads: map[uint64]*Call{}}
 	l.ctx, l.cancel = h.n.leaderStreams.add(ctx, to.Address)
 	if l.g, err = api.NewFarmClient(conn).Do(l.ctx); err != nil {
 		l.cancel()
@@ -190,6 +200,9 @@ func (l *leaderLink) send(calls []*Call) {
 		}
 		c.keptBytes = 0
 		l.pending[x.Seq] = c
+		if x.GetReadObject() != nil {
+			l.objectReads[x.Seq] = c
+		}
 		batch = append(batch, x)
 	}
 	l.mu.Unlock()
@@ -227,7 +240,7 @@ func (l *leaderLink) receive() {
 	l.cancel()
 	l.mu.Lock()
 	rest := l.pending
-	l.pending, l.closed = nil, true
+	l.pending, l.objectReads, l.closed = nil, nil, true
 	l.mu.Unlock()
 	for _, c := range rest {
 		c.waitsUntil = time.Time{} // the wait for the next leader starts now
@@ -257,6 +270,7 @@ func (l *leaderLink) answer(r *api.Reply) {
 	l.mu.Lock()
 	c := l.pending[r.Seq]
 	delete(l.pending, r.Seq)
+	delete(l.objectReads, r.Seq)
 	l.mu.Unlock()
 	if c == nil {
 		return

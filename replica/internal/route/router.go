@@ -175,6 +175,7 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 		if err != nil {
 			break // the client learns the reason on its next connection
 		}
+		s.abandon(m.Abandoned)
 		if !s.admitCalls(len(m.Calls)) {
 			return errTooManyCalls
 		}
@@ -185,6 +186,9 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 			c := &Call{Call: x, Stream: s, Reply: reply}
 			if isRead(x) {
 				c.Reply = replyToRead
+			}
+			if x.GetReadObject() != nil {
+				s.expectRead(x.Seq)
 			}
 			if s.calls != nil && !n.admitLargeCall(c) {
 				return errTooManyCalls

@@ -26,6 +26,9 @@ type Stream struct {
 	hasReplies chan struct{} // holds a token when out has replies
 	taken      chan struct{} // holds a token when write has emptied out
 
+	// objectReads has the numbers of the unanswered reads of objects, with true for the abandoned ones.
+	objectReads map[uint64]bool
+
 	// The stream's part in the budgets of the node. release gives it back.
 	token    string
 	answers  *budget.Budget[string]
@@ -66,6 +69,7 @@ func (s *Stream) reply(r *api.Reply) {
 	s.mu.Lock()
 	s.out = append(s.out, r)
 	s.pending--
+	delete(s.objectReads, r.Seq)
 	s.mu.Unlock()
 	background.Signal(s.hasReplies)
 }

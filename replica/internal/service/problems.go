@@ -38,6 +38,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.SlotOccupants = slotOccupants(s, limited, f.Now-s.Shift)
 		f.Shortages = shortages(s, limited, attached)
+		f.Reads = n.dispatch.Reads.Problems(s, limited, time.Now())
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
 		f.Callers = callers(s, limited)

@@ -31,5 +31,5 @@ func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
 			c.FailWith(refusal)
 		}
 	}
-	n.dispatch.Reads.Start(reads.Request{ReadObject: q, By: c.By, Abandoned: c.Stream.IsClosed, Done: done})
+	n.dispatch.Reads.Start(reads.Request{ReadObject: q, By: c.By, Abandoned: c.IsAbandoned, Done: done})
 }

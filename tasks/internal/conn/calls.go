@@ -208,6 +208,10 @@ func (c *Conn) enqueue(cl *Call) {
 	}
 	cl.queued = true
 	c.queue = append(c.queue, cl)
+	c.wakeWriter()
+}
+
+func (c *Conn) wakeWriter() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -244,6 +248,10 @@ func (c *Conn) Abandon(cl *Call) bool {
 	defer c.mu.Unlock()
 	if !c.removePending(cl) {
 		return false
+	}
+	if cl.msg.GetReadObject() != nil && !cl.sent.IsZero() { // it would keep a slot of a worker
+		c.abandoned = append(c.abandoned, cl.msg.Seq)
+		c.wakeWriter()
 	}
 	// While no node is reachable, nothing empties the queue. Limit the number of abandoned calls in
 	// it.

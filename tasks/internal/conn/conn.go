@@ -100,6 +100,7 @@ type Conn struct {
 	answeredSeq   uint64 // highest number that the node of the session has answered
 	pending       map[uint64]*Call
 	queue         []*Call
+	abandoned     []uint64      // for the next api.Calls of the session
 	session       *session      // current session; nil while there is no stream
 	changed       chan struct{} // closed and replaced when session changes
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers

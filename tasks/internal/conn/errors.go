@@ -20,6 +20,7 @@ var (
 	ErrConflict    = errors.New("conflict")
 	ErrLimit       = errors.New("limit reached")
 	ErrNoRoom      = errors.New("no room at present")
+	ErrNoMethod    = errors.New("no such method")
 	ErrInvalid     = errors.New("invalid")
 	ErrUnavailable = errors.New("farm is unavailable")
 	ErrTimeout     = error(timeoutError{})
@@ -86,7 +87,13 @@ func (e *refusalError) Error() string { return e.sentinel.Error() + ": " + e.mes
 func (e *refusalError) Unwrap() error { return e.sentinel }
 
 func (e *refusalError) Is(target error) bool {
-	return target == ErrNoRoom && (e.reason == api.Reason_NO_ROOM || e.reason == api.Reason_UPLOADS_FULL)
+	switch e.reason {
+	case api.Reason_NO_ROOM, api.Reason_UPLOADS_FULL:
+		return target == ErrNoRoom
+	case api.Reason_NO_METHOD:
+		return target == ErrNoMethod
+	}
+	return false
 }
 
 // RefusedFor reports whether err is the refusal of a node with this reason.

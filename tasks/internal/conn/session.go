@@ -278,6 +278,7 @@ func (c *Conn) beginSession(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue = c.queue[:0]
+	c.abandoned = nil // these reads have ended with their stream
 	c.answeredSeq = 0
 	for _, cl := range c.pending {
 		if !cl.internal {
@@ -295,8 +296,9 @@ func (c *Conn) beginSession(s *session) {
 // write sends the queued calls, as many in one message as fit.
 func (c *Conn) write(s *session) {
 	for {
+		abandoned := c.takeAbandoned() // first, so that it has no call of this batch
 		batch := c.nextBatch()
-		if len(batch) == 0 {
+		if len(batch)+len(abandoned) == 0 {
 			select {
 			case <-c.wake:
 				continue
@@ -305,7 +307,7 @@ func (c *Conn) write(s *session) {
 				return
 			}
 		}
-		if s.ctx.Err() != nil || s.stream.Send(&api.Calls{Calls: batch}) != nil {
+		if s.ctx.Err() != nil || s.stream.Send(&api.Calls{Calls: batch, Abandoned: abandoned}) != nil {
 			return // read returns the reason
 		}
 	}
@@ -314,7 +316,7 @@ func (c *Conn) write(s *session) {
 // refuseInvalid ends the calls of a message that cannot be encoded with ErrInvalid, and returns a
 // message with the others.
 func (c *Conn) refuseInvalid(m proto.Message) proto.Message {
-	rest := &api.Calls{}
+	rest := &api.Calls{Abandoned: m.(*api.Calls).Abandoned}
 	for _, msg := range m.(*api.Calls).Calls {
 		_, err := proto.Marshal(msg)
 		if err == nil {
@@ -330,6 +332,16 @@ func (c *Conn) refuseInvalid(m proto.Message) proto.Message {
 		}
 	}
 	return rest
+}
+
+// takeAbandoned returns the numbers of the abandoned reads for one message.
+func (c *Conn) takeAbandoned() []uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := min(len(c.abandoned), maxBatchCalls)
+	taken := c.abandoned[:n]
+	c.abandoned = c.abandoned[n:]
+	return taken
 }
 
 // nextBatch takes calls from the queue for one message.

@@ -126,7 +126,13 @@ func (x *execution) executable() *api.Manifest {
 func (x *execution) Cancel() { x.interrupt(subprocess.Stopped) }
 
 // Discard implements agent.Execution.
-func (x *execution) Discard() { x.interrupt(subprocess.Discarded) }
+func (x *execution) Discard() {
+	if x.attempt.IsRead() {
+		x.discardRead()
+		return
+	}
+	x.interrupt(subprocess.Discarded)
+}
 
 func (x *execution) interrupt(reason subprocess.Interruption) {
 	x.interruption = max(x.interruption, reason)
@@ -178,7 +184,7 @@ func (x *execution) callAndReport() (attempts.Report, error) {
 // report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
 	if x.attempt.IsRead() {
-		p.receiver.settleRead(x.method, x.attempt.Namespace)
+		x.settleRead(p.receiver)
 		x.share(p)
 	} else if x.method != nil {
 		p.receiver.settle(x.method, x.attempt.Namespace, applied)

@@ -2,6 +2,7 @@ package program
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire/changes"
@@ -162,6 +164,7 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 	item, large := m.items[key], m.large[key]
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
+		c.recordRunning(false)
 		if err := c.fetchLacking(); err != nil {
 			return nil, nil, err
 		}
@@ -218,6 +221,9 @@ func (c *exchange) fetchFields(items largeItems) error {
 	}
 	if headroom.IsRefusal(err) {
 		return err
+	}
+	if errors.Is(err, agent.ErrReadAgain) {
+		return &refusal{err: err}
 	}
 	if err != nil {
 		return os.ErrDeadlineExceeded // as from a link that is interrupted

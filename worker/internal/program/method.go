@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -56,6 +58,9 @@ type methodCall struct {
 	object       uint64        // the number for a new receiver
 	costly       bool          // as in the receiver that a new one replaces
 	forbidden    string        // the first thing that a read has done beyond reading
+	changesField bool          // that thing is the change of a field
+
+	runsSince atomic.Pointer[time.Time] // of the method of a read; nil while the process starts, loads or compares
 }
 
 // receiver is what the worker knows about one namespace in one process.
@@ -117,7 +122,8 @@ func (c *exchange) beginCall() {
 	m, r := c.method, c.receiver
 	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
 	m.patched, m.removes, m.answer = nil, false, ""
-	m.forbidden = ""
+	m.forbidden, m.changesField = "", false
+	c.recordRunning(true)
 	m.votesToStop = false
 	c.request.Place = c.places.Shorten(c.attempt.Place())
 	if c.knowsObjects {

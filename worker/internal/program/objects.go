@@ -12,7 +12,7 @@ import (
 )
 
 // This file lets the small namespaces of a deployment share processes. An object is the receiver of one namespace in such a
-// process. A namespace has at most one object on a worker.
+// process. A namespace has at most one object on a worker, and so has the copy for its reads.
 
 const (
 	// maxSharedBytes is the size of the largest namespace that shares its process. Decoding more can take longer than the
@@ -136,7 +136,7 @@ func (x *execution) takeDeployed() *process {
 	if p == nil && ns.ItemBytes <= maxSharedBytes {
 		p = x.takeShared()
 	}
-	x.objects.forget(ns) // unless the call has taken it, the object is in another process
+	x.objects.forget(x.objectKey()) // unless the call has taken it, the object is in another process
 	if p != nil {
 		x.request.Method.Forget, p.forgotten, p.besideBytes = p.forgotten, nil, p.objectBytes
 	}
@@ -154,7 +154,7 @@ func (x *execution) isOutdated(p *process) bool {
 // takeShared removes a shared process from the pool, and gives it the receiver of the call. It prefers the process that has
 // the object, but never waits for it. It returns nil if the call needs a new process.
 func (x *execution) takeShared() (p *process) {
-	id, r := x.sharedIdentity(), x.objects.byNamespace[x.attempt.Namespace]
+	id, r := x.sharedIdentity(), x.objects.byNamespace[x.objectKey()]
 	hasObject := r != nil && r.name == x.identity.receiver && r.home.identity == id
 	x.method.costly = hasObject && r.costly
 	switch {
@@ -207,8 +207,8 @@ func (x *execution) share(p *process) {
 	p.identity, p.receiver, p.outgrown = x.sharedIdentity(), nil, false
 	p.firstNamespace = cmp.Or(p.firstNamespace, ns.Name)
 	x.objects.add(r, p)
-	if x.method.removes || ns.Items == nil {
-		x.objects.forget(ns)
+	if x.method.removes || r.namespace.Items == nil {
+		x.objects.forget(r.namespace)
 	}
 	x.objects.limit(x.cfg.Limits.CacheBytes / cachePart)
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -184,8 +185,79 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 	}
 	d.put("a", 1)
 	d.look("b", 1)
+	if _, err := other.ReadObject(t.Context(), d.task("b", "Shelf.Look")); err != nil {
+		t.Errorf("the token cannot read another object: %v", err)
+	}
 	other.Close()
 	d.look("a", 2)
+}
+
+// The cache Looks would begin again if the read decoded the object.
+func TestReadAfterAChangeUsesTheFieldsOfTheCall(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, size := range []int{2 * kinds.TinyObjectBytes, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes} {
+		name := fmt.Sprint(size)
+		for n := 1; n <= 3; n++ {
+			call := d.put(name, size)
+			if read := d.look(name, n); call.Looks != 2*n-1 || read.Looks != 2*n {
+				t.Errorf("with %d bytes, call %d sees %+v, and its read %+v", size, n, call, read)
+			}
+		}
+	}
+}
+
+// awaitReadProblem waits for a problem with the reads of the deployment.
+func (d deployed) awaitReadProblem(text string) {
+	d.Helper()
+	isWanted := func(p tasks.Problem) bool {
+		return p.Kind == "reads" && p.Subject == d.prefix+"*" && strings.Contains(p.Message, text)
+	}
+	for status := (&tasks.Status{}); !slices.ContainsFunc(status.Problems, isWanted); time.Sleep(10 * time.Millisecond) {
+		var err error
+		status, err = d.Status(d.Context())
+		d.must(err)
+	}
+}
+
+// The reads of a large object run one at a time, so each one needs the end of the one before.
+func TestAbandonedReadsEndAndAreAProblem(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	d.put("a", 2*kinds.SmallObjectBytes)
+	hang := d.task("a", "Shelf.Do", "hang")
+	hang.Timeout = taskopts.MaxReadTimeout
+	ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+	defer cancel()
+	var callers sync.WaitGroup
+	for range 4 {
+		callers.Go(func() {
+			if _, err := d.ReadObject(ctx, hang); !errors.Is(err, tasks.ErrTimeout) {
+				t.Errorf("a read that hangs ends with %v", err)
+			}
+		})
+	}
+	callers.Wait()
+	_, err := d.ReadObject(t.Context(), d.task("a", "Shelf.Look"))
+	d.must(err)
+	hang.Timeout = time.Millisecond
+	for range 3 { // on a busy machine, the callers above can have left before their reads have waited long
+		d.expectRefusal(hang, tasks.ErrTimeout)
+	}
+	d.awaitReadProblem("reads of Shelf.Do keep timing out")
+}
+
+func TestReadsWithoutAWorkerAreAProblem(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	only := d.finish(d.task("a", "Shelf.Put", 1)).Worker
+	drain := func(undo bool) {
+		_, err := d.DrainWorker(t.Context(), only, undo)
+		d.must(err)
+	}
+	drain(false)
+	defer drain(true)
+	look := d.task("a", "Shelf.Look")
+	look.Timeout = time.Millisecond
+	d.expectRefusal(look, tasks.ErrTimeout)
+	d.awaitReadProblem("no worker can run the reads")
 }
 
 func TestLimitsOfARead(t *testing.T) {
@@ -193,6 +265,10 @@ func TestLimitsOfARead(t *testing.T) {
 	d.put("a", 1)
 	d.expectRefusal(d.task("a", "Shelf.Put", 1), tasks.ErrConflict)
 	d.expectRefusal(d.task("a", "Shelf.Gone"), tasks.ErrNotFound)
+	d.expectRefusal(d.task("a", "Shelf.Gone"), tasks.ErrNoMethod)
+	if _, err := d.tryLook("missing"); !errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrNoMethod) {
+		t.Errorf("the read of a missing object ends with %v", err)
+	}
 	d.expectRefusal(d.task("a/b", "Shelf.Look"), tasks.ErrInvalid)
 	d.expectRefusal(d.task("a", "Shelf.Do", strings.Repeat("x", kinds.MaxReadArguments)), tasks.ErrLimit)
 	const size = kinds.MaxReadResult - 100

@@ -84,6 +84,7 @@ func (c *exchange) enterPhase(body []byte) error {
 		supplement = subprocess.StoringSupplement(supplement, c.memory, c.cfg.Limits.SupplementBytes)
 	}
 	c.measures = true
+	c.recordRunning(phase == gcpace.Running)
 	if err := c.setSupplement(supplement); err != nil {
 		return err
 	}

@@ -107,6 +107,8 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	case isElsewhere(err):
 		r.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", r.Task, "reason", err)
 		return r.bareReport(api.Ending_ELSEWHERE, err.Error())
+	case errors.Is(err, agent.ErrReadAgain):
+		return r.disturbed(err.Error())
 	case errors.Is(err, ErrWarned):
 		r.base.Log.Warn("a "+kind+" has ended after the warning of Slurm and may have stopped early, so it runs again", "task", r.Task)
 		return r.disturbed(err.Error())

@@ -64,6 +64,8 @@ type Attempt struct {
 
 	readOf *readCopy // nil unless it is a read
 	stretchPlace
+	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
+	Lender *CachedNamespace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
 	follower *Attempt  // transaction that waits for this one, see series.go

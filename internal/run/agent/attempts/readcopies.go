@@ -20,8 +20,9 @@ type readCopy struct {
 	readTurn
 	waiting []*Attempt
 	active  int  // running reads
-	inLine  bool // it is in reads.line
+	inLine  bool // it is in a readLine
 	used    time.Time
+	changed time.Time // arrival of its version
 }
 
 // updateCopy applies the load of a read. It returns nil if the worker lacks the version on which
@@ -43,12 +44,18 @@ func (t *Tracker) updateCopy(in *api.Assign) *readCopy {
 		return c
 	}
 	earlier := maps.Clone(c.Large)
+	c.changed = t.now
 	if !t.load(&c.CachedNamespace, in) {
 		t.DropCopy(&c.CachedNamespace, "its copy of the object is outdated")
 		return nil
 	}
 	if ns := t.namespaces[c.Name]; ns != nil {
 		c.borrow(ns.Large)
+		for _, a := range ns.unsettled { // the calls can be ahead of the committed version
+			if a.undo != nil {
+				c.borrow(a.undo.Large)
+			}
+		}
 	}
 	c.borrow(earlier)
 	if len(c.missing) > 0 && !c.fetching {
@@ -69,6 +76,15 @@ func (c *readCopy) borrow(large map[string]*LargeItem) {
 			delete(c.missing, key)
 		}
 	}
+}
+
+// size returns the bytes of the items, including the missing ones.
+func (c *readCopy) size() int64 {
+	bytes := c.ItemBytes
+	for _, m := range c.missing { // the order does not matter
+		bytes += int64(m.Size)
+	}
+	return bytes
 }
 
 // count updates the estimated memory of the copies.

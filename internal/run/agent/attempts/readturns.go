@@ -2,32 +2,92 @@ package attempts
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"farm/internal/work/kinds"
 )
 
-// A second process for the reads of a large object would double its memory. So these reads use the
-// process of the calls, one at a time. While they have the turn, no call starts. They begin when
-// the leader has answered all reports, because the process then has the committed fields.
+// Reads on fields of their own would decode each new version of an object, and double its memory. So
+// unless the object is tiny, its reads use the decoded fields of the calls, one at a time. While they
+// have the turn, no call starts. They begin when the leader has answered all reports, because the
+// process then has the committed fields.
 //
 // Neither side can starve the other. A turn covers only the reads that wait at its beginning, and
 // starts none after turnTime. The next turn waits until the first waiting call has started. For
 // example, with a steady stream of both, an object runs one call, some reads, one call, and so on.
 //
+// The reads and calls of a small object wait for each other only about as long as its decoding would
+// take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the reads
+// run apart for a while: on fields of their own, beside the calls and beside each other. They also
+// do so if they crowd on a version that has lasted long, because one decoding then serves many.
+//
 // Turns only save memory and time. A read on any other process would give the same answer.
 
-const turnTime = 100 * time.Millisecond
+const (
+	turnTime = 100 * time.Millisecond
+	// decodingPerByte is the time for the slow kinds of values, such as maps of pointers.
+	decodingPerByte = 100 * time.Nanosecond
+	// apartFactor multiplies the patience to give the time for which reads run apart. It limits the
+	// share of the time that a slow method makes the others lose.
+	apartFactor = 30
+)
 
-// readTurn is the part of a copy that only matters while it is large.
+// readTurn is the part of a copy that only matters unless it is tiny.
 type readTurn struct {
 	hasTurn  bool
 	began    time.Time // start of the turn's first read; zero before
 	left     int       // reads that the turn can still start
+	current  *Attempt  // the last read of the turn; can be nil
 	nextCall *Attempt  // must start before the next turn; can be nil
+
+	stalled    time.Time // since when the reads have waited for calls; zero if they do not
+	apartUntil time.Time
 }
 
-func (c *readCopy) isLarge() bool { return c.ItemBytes > kinds.SmallObjectBytes }
+func (c *readCopy) isLarge() bool { return c.size() > kinds.SmallObjectBytes }
+
+// patience returns the longest wait for the turn of a small copy.
+func (c *readCopy) patience() time.Duration {
+	return max(time.Duration(c.size())*decodingPerByte, SlowRead)
+}
+
+// takesTurns reports whether the next read of a copy takes turns with the calls.
+func (t *Tracker) takesTurns(c *readCopy) bool {
+	if c.isLarge() {
+		return true
+	}
+	if c.size() <= kinds.TinyObjectBytes || t.now.Before(c.apartUntil) {
+		return false
+	}
+	if ns := t.namespaces[c.Name]; ns != nil && ns.draft != nil { // the fields of the calls are not the committed ones
+		return false
+	}
+	isCrowded := c.active+len(c.waiting) > 1
+	return !isCrowded || t.now.Sub(c.changed) < apartFactor*c.patience()
+}
+
+// keepsWaiting reports whether a wait between the reads and calls of a copy, which has begun at the
+// given time, goes on. Otherwise the reads run apart.
+func (t *Tracker) keepsWaiting(c *readCopy, since time.Time) bool {
+	if c.isLarge() {
+		return true
+	}
+	if t.now.Sub(since) < c.patience() {
+		t.reads.losesPatience = true
+		return true
+	}
+	c.stalled, c.apartUntil = time.Time{}, t.now.Add(apartFactor*c.patience())
+	return false
+}
+
+// waitsForCalls is keepsWaiting for reads that wait for the calls of their object.
+func (t *Tracker) waitsForCalls(c *readCopy) bool {
+	if c.stalled.Before(c.waiting[0].Arrived) { // it is zero, or earlier reads have ended without running
+		c.stalled = t.now
+	}
+	return t.keepsWaiting(c, c.stalled)
+}
 
 // haveTurn reports whether the calls of a namespace must wait for reads.
 func (r *reads) haveTurn(name string) bool {
@@ -35,45 +95,77 @@ func (r *reads) haveTurn(name string) bool {
 	return c != nil && c.hasTurn
 }
 
-// takeTurn gives the turn to the reads of a large copy, unless a call comes first.
+// takeTurn gives the turn to the waiting reads of a copy, unless a call comes first.
 func (t *Tracker) takeTurn(c *readCopy, start func(*Attempt) Execution) {
 	if c.nextCall != nil && c.nextCall.State == Waiting {
+		if !t.waitsForCalls(c) {
+			t.startRead(c, nil, start)
+		}
 		return
 	}
-	c.readTurn = readTurn{hasTurn: true}
+	c.hasTurn, c.nextCall = true, nil
 	if ns := t.namespaces[c.Name]; ns != nil {
 		ns.lent = true
 	}
 	if t.useTurn(c, start) {
 		t.reads.turns = append(t.reads.turns, c)
+	} else if !t.takesTurns(c) {
+		t.startRead(c, nil, start)
 	}
 }
 
 // useTurn starts the next read of a turn or ends the turn, and reports whether the turn goes on.
-// The read needs no free slot, because calls would otherwise wait for the reads of other objects.
 func (t *Tracker) useTurn(c *readCopy, start func(*Attempt) Execution) bool {
 	ns := t.namespaces[c.Name]
-	hasCall := ns != nil && (ns.running != nil || len(ns.unsettled) > 0)
-	if c.active > 0 || (hasCall && len(c.waiting) > 0) {
-		return true
+	var goesOn bool
+	switch {
+	case c.current != nil && slices.Contains(t.reads.running, c.current):
+		isAwaited := len(c.waiting) > 0 || (ns != nil && len(ns.queue) > 0)
+		goesOn = !isAwaited || (t.takesTurns(c) && t.keepsWaiting(c, c.current.Started))
+	case len(c.waiting) == 0:
+	case ns != nil && (ns.running != nil || len(ns.unsettled) > 0):
+		goesOn = t.waitsForCalls(c)
+	default:
+		goesOn = t.startInTurn(c, ns, start)
 	}
+	if !goesOn {
+		t.endTurn(c, ns)
+	}
+	return goesOn
+}
+
+// startInTurn starts a further read of a turn if it may, and reports whether it has. ns can be nil.
+func (t *Tracker) startInTurn(c *readCopy, ns *CachedNamespace, start func(*Attempt) Execution) bool {
 	if c.began.IsZero() {
 		c.began, c.left = t.now, len(c.waiting)
 	}
-	if c.left > 0 && t.now.Sub(c.began) < turnTime && t.startRead(c, start) {
-		c.left--
-		return true
+	c.stalled = time.Time{}
+	isOver := c.left == 0 || t.now.Sub(c.began) >= min(turnTime, c.patience())
+	// A large object needs no free slot. It has waited for its calls, and cannot run apart.
+	hasSlot := c.isLarge() || t.hasSlot(t.reads.lineOf(c.waiting[0]))
+	if isOver || !hasSlot || !t.takesTurns(c) {
+		return false
 	}
-	c.readTurn = readTurn{}
+	c.left--
+	c.current = t.startRead(c, ns, start)
+	return c.current != nil
+}
+
+// endTurn lets the calls of a copy start again. ns can be nil.
+func (t *Tracker) endTurn(c *readCopy, ns *CachedNamespace) {
+	c.readTurn = readTurn{apartUntil: c.apartUntil}
 	if ns != nil {
-		ns.lent = false
-		if len(ns.queue) > 0 {
+		ns.lent = t.reads.haveTurn(c.Name) // the copy can have been dropped, and its successor have the turn
+		switch {
+		case len(ns.queue) == 0:
+		case c.isLarge():
 			c.nextCall = ns.queue[0]
+		default: // the calls share their log entries, as they do without reads
+			c.nextCall = ns.queue[len(ns.queue)-1]
 		}
 		t.enqueue(ns)
 	}
 	t.reads.enqueue(c)
-	return false
 }
 
 // followCommit gives waiting reads the content of a namespace that the leader has just confirmed.
@@ -87,7 +179,7 @@ func (t *Tracker) followCommit(ns *CachedNamespace) {
 	if ns.draft != nil { // the leader also answers a store that it has not committed yet
 		return
 	}
-	c.Version, c.DeclarationsHash = ns.Version, ns.DeclarationsHash
+	c.Version, c.DeclarationsHash, c.changed = ns.Version, ns.DeclarationsHash, t.now
 	c.Items, c.Large = maps.Clone(ns.Items), maps.Clone(ns.Large)
 	c.ItemBytes, c.SmallBytes = ns.ItemBytes, ns.SmallBytes
 	clear(c.missing)

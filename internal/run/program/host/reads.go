@@ -19,6 +19,9 @@ type unitHash struct {
 	data  [sha256.Size]byte
 }
 
+// noConversions is state.converted after a call has stored all fields. Nothing writes to it.
+var noConversions = map[string]unitHash{}
+
 func hashOf(u value.Unit) unitHash {
 	return unitHash{names: string(frame.AppendStrings(nil, u.Names)), data: sha256.Sum256(u.Data)}
 }

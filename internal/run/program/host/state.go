@@ -32,7 +32,7 @@ type state struct {
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
 
-	converted map[string]unitHash // by first names; nil unless a read has run since the last decoding and the last call
+	converted map[string]unitHash // by first names; nil after a decoding and during a call
 }
 
 // newReceiver plans the type of a receiver.
@@ -217,6 +217,7 @@ func (s *state) store() error {
 	if len(s.Schema().Types) > s.bound {
 		s.bind()
 	}
+	s.converted = noConversions
 	for _, text := range s.TakeWarnings() {
 		fmt.Fprintln(os.Stderr, "warning:", text)
 	}
