@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +23,10 @@ const (
 	initPackageObjects = 1_600
 )
 
+// launcherPosition is the greatest number of initializers before the launcher, which each process of a program
+// runs. The order depends on the import paths, so a module path after "golang.org" can exceed it.
+const launcherPosition = 60
+
 func TestInitializationIsCheap(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), buildFarm(t), "version")
 	cmd.Env = append(cmd.Environ(), "GODEBUG=inittrace=1")
@@ -30,16 +35,22 @@ func TestInitializationIsCheap(t *testing.T) {
 		t.Fatalf("%v: %s", err, trace)
 	}
 	allObjects, allBytes := 0, 0
+	var order []string
 	for line := range strings.Lines(string(trace)) {
 		var name, at, took string
 		var bytes, objects int
 		if _, err := fmt.Sscanf(line, "init %s %s ms, %s ms clock, %d bytes, %d allocs", &name, &at, &took, &bytes, &objects); err != nil {
 			continue
 		}
+		order = append(order, name)
 		allObjects, allBytes = allObjects+objects, allBytes+bytes
 		if objects > initPackageObjects {
 			t.Errorf("package %s allocates %d objects at its start; the budget is %d", name, objects, initPackageObjects)
 		}
+	}
+	position := slices.IndexFunc(order, func(name string) bool { return strings.HasSuffix(name, "/sandbox/launcher") })
+	if runtime.GOOS == "linux" && (position < 0 || position > launcherPosition) {
+		t.Errorf("the launcher takes over after %d initializers; the budget is %d", position, launcherPosition)
 	}
 	t.Logf("all packages allocate %d objects and %d bytes at their start", allObjects, allBytes)
 	if allObjects == 0 || allObjects > initObjects || allBytes > initBytes {

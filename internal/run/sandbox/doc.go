@@ -17,6 +17,6 @@
 //
 // A [Witness] shows whether somebody has signalled all processes of the worker.
 //
-// The launcher, the guard, the supervisor and the witness take over while this package is initialised. They therefore work in
-// every binary that links it, and skip most of its start.
+// The guard, the supervisor and the witness take over while this package is initialised, and the launcher even earlier.
+// They therefore work in every binary that links it, and skip most of its start.
 package sandbox

@@ -69,17 +69,21 @@ func (l *link) send(value any, descriptors ...int) error {
 	if err := l.encoder.Encode(value); err != nil {
 		return err
 	}
+	return l.write(l.encoded.Bytes(), descriptors...)
+}
+
+// write sends bytes as they are.
+func (l *link) write(unsent []byte, descriptors ...int) error {
 	var rights []byte
 	if len(descriptors) > 0 {
 		rights = unix.UnixRights(descriptors...)
 	}
 	var failed error
 	err := l.raw.Write(func(fd uintptr) (done bool) {
-		for failed == nil && l.encoded.Len() > 0 {
-			switch n, err := unix.SendmsgN(int(fd), l.encoded.Bytes(), rights, nil, sendFlags); err {
+		for failed == nil && len(unsent) > 0 {
+			switch n, err := unix.SendmsgN(int(fd), unsent, rights, nil, sendFlags); err {
 			case nil:
-				l.encoded.Next(n)
-				rights = nil
+				unsent, rights = unsent[n:], nil
 			case unix.EAGAIN:
 				return false
 			case unix.EINTR:

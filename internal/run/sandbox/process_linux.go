@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/internal/run/sandbox/confine"
+	"farm/internal/run/sandbox/launcher"
 	"farm/internal/run/sandbox/procfs"
 	"farm/internal/work/kinds"
 )
@@ -71,7 +72,7 @@ func StartProgram(spec Program) (*Process, error) {
 		return nil, err
 	}
 	defer l.close()
-	p := &Process{cmd: roleCommand(launcherRole, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
+	p := &Process{cmd: roleCommand(launcher.Role, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
 		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, plain: spec.Plain, done: make(chan struct{})}
 	p.granted = map[string]os.FileInfo{}
 	for _, dir := range spec.Grants.Links() {
@@ -90,7 +91,7 @@ func StartProgram(spec Program) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.launch(l, launchOrder{Rules: rules, Args: spec.Args, Env: spec.Env, Plain: spec.Plain, Limits: p.kernelLimits()}); err != nil {
+	if err := p.launch(l, spec, rules); err != nil {
 		p.Kill()
 		p.Wait()
 		return nil, err
@@ -167,9 +168,23 @@ func (p *Process) awaitKill(patience time.Duration) {
 }
 
 // launch takes the launcher through its steps.
-func (p *Process) launch(l *link, order launchOrder) error {
+func (p *Process) launch(l *link, spec Program, rules confine.ProgramRules) (err error) {
 	confine.LowerPriority(p.cmd.Process)
-	if err := l.awaitReady(launcherRole, order); err != nil {
+	order := launcher.Order{Executable: spec.Path, Folder: rules.Write[0], Args: spec.Args, Env: spec.Env, Plain: p.plain, Limits: p.kernelLimits()}
+	if !p.plain {
+		if order.Plan, err = rules.Plan(p.Pid()); err != nil {
+			return err
+		}
+	}
+	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
+	var answer launcher.Answer
+	if err = l.write(order.Encode()); err == nil {
+		answer, err = launcher.ReadAnswer(l)
+	}
+	if err != nil {
+		return fmt.Errorf("the process %s has not started: %w", launcher.Role, err)
+	}
+	if err := fault(answer).err(launcher.Role); err != nil {
 		return err
 	}
 	if !p.plain {
@@ -178,11 +193,10 @@ func (p *Process) launch(l *link, order launchOrder) error {
 		}
 	}
 	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
-	var answer fault
-	if err := l.receive(&answer); err != nil && !errors.Is(err, io.EOF) {
+	if answer, err = launcher.ReadAnswer(l); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("the program has not started: %w", err)
 	}
-	return answer.err(order.Rules.Executable)
+	return fault(answer).err(spec.Path)
 }
 
 // startBroker serves the listener that the launcher has sent.
@@ -199,13 +213,28 @@ func (p *Process) startBroker(l *link) error {
 }
 
 // kernelLimits returns the limits of the program that the kernel enforces.
-func (p *Process) kernelLimits() []kernelLimit {
-	return []kernelLimit{
+func (p *Process) kernelLimits() []launcher.Limit {
+	return []launcher.Limit{
 		{Resource: unix.RLIMIT_FSIZE, Value: p.fileBytes, Final: true},
 		{Resource: unix.RLIMIT_NOFILE, Value: MaxOpenFiles, Final: true},
 		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // see platform.PreventCoreDumps
 		{Resource: unix.RLIMIT_DATA, Value: p.limits.Mapped},
 	}
+}
+
+// setLimits sets the limits of a process, as far as the worker's own ones permit.
+func setLimits(pid int, limits []launcher.Limit) error {
+	for _, limit := range limits {
+		var l unix.Rlimit
+		if err := unix.Prlimit(pid, limit.Resource, nil, &l); err != nil {
+			return os.NewSyscallError("prlimit", err)
+		}
+		l.Cur, l.Max = limit.Within(l.Max)
+		if err := unix.Prlimit(pid, limit.Resource, &l, nil); err != nil {
+			return os.NewSyscallError("prlimit", err)
+		}
+	}
+	return nil
 }
 
 // setFirstLimits applies the limits when the launcher needs no more memory. The filter keeps the program from raising them.
@@ -227,7 +256,7 @@ func (p *Process) SetLimits(l Limits) error {
 	if p.ended || l.Mapped == before.Mapped {
 		return nil
 	}
-	return setLimits(p.Pid(), []kernelLimit{{Resource: unix.RLIMIT_DATA, Value: l.Mapped}})
+	return setLimits(p.Pid(), []launcher.Limit{{Resource: unix.RLIMIT_DATA, Value: l.Mapped}})
 }
 
 func (p *Process) mayStartThread() bool {

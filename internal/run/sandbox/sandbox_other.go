@@ -23,8 +23,6 @@ func confineSupervisor(protection) (family, starter, error) { return nil, nil, e
 
 func tryLauncher(bool) error { return errPrograms }
 
-func launch(int) {}
-
 // Process is unused on this system.
 type Process struct{}
 

@@ -16,6 +16,7 @@ import (
 	"farm/internal/base/sys/timerslack"
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/run/sandbox/procfs"
+	"farm/internal/run/sandbox/role"
 )
 
 // order is a message to a supervisor. It ignores Stop, Kill and Warn if no command runs.
@@ -359,7 +360,7 @@ func (r *running) start() (pid int, err error) {
 	}
 	var denied error
 	for _, path := range r.candidates() {
-		err = whileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
+		err = role.WhileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
 		errno, _ := errors.AsType[syscall.Errno](err)
 		switch errno {
 		case 0, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE: // not the fault of the command

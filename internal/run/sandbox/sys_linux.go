@@ -13,12 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// self is the file that this process executes, even if a new version has replaced it.
-	self = "/proc/self/exe"
-	// descriptorFolder lists the open descriptors of this process.
-	descriptorFolder = "/proc/self/fd"
-)
+// self is the file that this process executes, even if a new version has replaced it.
+const self = "/proc/self/exe"
 
 // Flags for the socket of a link.
 const (
@@ -30,14 +26,6 @@ const (
 // socketPair returns two connected sockets that children do not inherit.
 func socketPair() ([2]int, error) {
 	return unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-}
-
-// nameProcess sets the name of this process in lists of processes.
-func nameProcess(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
-
-// closeOnExecFrom keeps a descriptor and all higher ones from children. It reports whether the kernel can do that.
-func closeOnExecFrom(first int) bool {
-	return unix.CloseRange(uint(first), ^uint(0)>>32, unix.CLOSE_RANGE_CLOEXEC) == nil
 }
 
 // childAttr returns the attributes of a child that gets a signal when the thread ends that has started it.

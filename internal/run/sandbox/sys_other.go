@@ -17,9 +17,6 @@ import (
 // self is the file of this binary.
 var self, _ = os.Executable() // after an error, no process starts
 
-// descriptorFolder lists the open descriptors of this process.
-const descriptorFolder = "/dev/fd"
-
 // Flags for the socket of a link. Go ignores SIGPIPE, and the receiver keeps descriptors from its children.
 const (
 	hangUpEvent  = unix.POLLHUP
@@ -38,10 +35,6 @@ func socketPair() ([2]int, error) {
 	}
 	return fds, err
 }
-
-func nameProcess(string) {}
-
-func closeOnExecFrom(int) bool { return false }
 
 // childAttr returns no attributes, because this system has no signal for the death of a parent.
 func childAttr(syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{} }

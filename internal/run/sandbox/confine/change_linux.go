@@ -14,6 +14,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
 )
 
 // This file changes the modes, owners and times of files for a confined process. If the broker only checked the
@@ -86,7 +88,7 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	if err := control(listener, unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&r.id)); err != nil {
 		return err // the number of the thread may belong to another one by now
 	}
-	opened := descriptorPath(fd)
+	opened := restrict.DescriptorPath(fd)
 	var file, named unix.Stat_t
 	path, err := os.Readlink(opened)
 	if err != nil || unix.Fstat(fd, &file) != nil {
@@ -94,7 +96,7 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	}
 	// A file in a mount of the caller's own would show a misleading path.
 	known := file.Nlink == 0 || !strings.HasPrefix(path, "/") || unix.Lstat(path, &named) == nil && named.Dev == file.Dev && named.Ino == file.Ino
-	lendsPrivilege := int(file.Uid) != os.Geteuid() && hasCapabilities()
+	lendsPrivilege := int(file.Uid) != os.Geteuid() && restrict.HasCapabilities()
 	if !known || lendsPrivilege || b.MayChange == nil || !b.MayChange(path) {
 		b.recordDeviation(RefusedChange)
 		return unix.EPERM

@@ -2,7 +2,11 @@
 
 package confine
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
+)
 
 // adjustment is a system call that changes another process.
 type adjustment struct {
@@ -53,18 +57,18 @@ func EnterSupervision(maxLandlock int) error {
 	if err != nil {
 		return err
 	}
-	defer rules.close()
-	if err := rules.allowAll(landlockFS2, "/"); err != nil {
+	defer rules.Close()
+	if err := rules.AllowAll(landlockFS2, "/"); err != nil {
 		return err
 	}
-	return enter(rules)
+	return rules.EnterUnprivileged()
 }
 
 // newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as the version can.
-func newScopedRuleset(rights uint64, version int) (*ruleset, error) {
-	denied := unix.LandlockRulesetAttr{Handled_access_fs: rights & allRights(version).Handled_access_fs}
+func newScopedRuleset(rights uint64, version int) (*restrict.Ruleset, error) {
+	denied := restrict.Rights{Files: rights & allRights(version).Files}
 	if version >= signalLandlock {
-		denied.Scoped = unix.LANDLOCK_SCOPE_SIGNAL
+		denied.Scopes = unix.LANDLOCK_SCOPE_SIGNAL
 	}
-	return newRuleset(denied)
+	return restrict.NewRuleset(denied)
 }

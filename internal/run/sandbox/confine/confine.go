@@ -12,7 +12,7 @@
 //
 // If a kernel lacks one of these measures, the others still apply. [Level] names the missing ones.
 //
-// Those steps rely on the child's own code. For an executable that nobody trusts, [EnterProgram] confines a thread
+// Those steps rely on the child's own code. For an executable that nobody trusts, [ProgramRules.Plan] confines a thread
 // that then runs it. [EnterSupervision] and [CommandRules] confine commands, which reach all but a few paths. These
 // fail if the kernel lacks a measure. Landlock does not govern the modes, owners and times of files, so both
 // pass such calls to a [Broker] outside the sandbox.

@@ -3,15 +3,13 @@
 package confine
 
 import (
-	"fmt"
-	"runtime"
-	"unsafe"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
 // filter is a seccomp program. The first rule that matches a system call answers it.
-type filter []unix.SockFilter
+type filter []syscall.SockFilter
 
 // action is the answer of a filter.
 type action uint32
@@ -45,17 +43,17 @@ func (c condition) masked(mask uint32) condition { c.mask = mask; return c }
 
 func (c condition) is(values ...uint32) condition { c.values = values; return c }
 
-func load(offset uint32) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+func load(offset uint32) syscall.SockFilter {
+	return syscall.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
 }
 
-func finish(a action) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: uint32(a)}
+func finish(a action) syscall.SockFilter {
+	return syscall.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: uint32(a)}
 }
 
 // compare skips some instructions, depending on whether the loaded value is k.
-func compare(k uint32, ifEqual, ifNot int) unix.SockFilter {
-	return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
+func compare(k uint32, ifEqual, ifNot int) syscall.SockFilter {
+	return syscall.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
 }
 
 // newFilter returns a filter that kills a process at a call of another architecture, where calls have other numbers.
@@ -93,14 +91,3 @@ func (f *filter) answerIf(a action, call uint32, conditions ...condition) {
 
 // otherwise completes the filter.
 func (f *filter) otherwise(a action) filter { return append(*f, finish(a)) }
-
-// install applies the filter to the calling thread. The meaning of the result depends on the flags.
-func (f filter) install(flags uintptr) (int, error) {
-	p := unix.SockFprog{Len: uint16(len(f)), Filter: &f[0]}
-	n, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&p)))
-	runtime.KeepAlive(f)
-	if errno != 0 {
-		return 0, fmt.Errorf("seccomp: %w", errno)
-	}
-	return int(n), nil
-}

@@ -7,9 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
 )
 
 // Rights that each version of Landlock added. Children lose all of them.
@@ -24,9 +25,6 @@ const (
 	landlockNet4 = unix.LANDLOCK_ACCESS_NET_BIND_TCP | unix.LANDLOCK_ACCESS_NET_CONNECT_TCP
 	landlockFS5  = unix.LANDLOCK_ACCESS_FS_IOCTL_DEV
 )
-
-// fileRights are the rights that apply to a single file.
-const fileRights = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_WRITE_FILE | unix.LANDLOCK_ACCESS_FS_READ_FILE | landlockFS3 | landlockFS5
 
 // startFiles contains the files, other than the program, that a child opens when it starts,
 // with the necessary rights.
@@ -49,15 +47,15 @@ func landlock(program string) error {
 	if err != nil {
 		return err
 	}
-	rules, err := newRuleset(allRights(version))
+	rules, err := restrict.NewRuleset(allRights(version))
 	if err != nil {
 		return err
 	}
-	defer rules.close()
+	defer rules.Close()
 	if err := allowStart(rules, program); err != nil {
 		return err
 	}
-	return rules.enter()
+	return rules.Enter()
 }
 
 func landlockVersion() (int, error) {
@@ -69,54 +67,28 @@ func landlockVersion() (int, error) {
 }
 
 // allRights returns the rights for files and TCP that a version of Landlock knows.
-func allRights(version int) unix.LandlockRulesetAttr {
-	attr := unix.LandlockRulesetAttr{Handled_access_fs: landlockFS1}
+func allRights(version int) restrict.Rights {
+	attr := restrict.Rights{Files: landlockFS1}
 	if version >= 2 {
-		attr.Handled_access_fs |= landlockFS2
+		attr.Files |= landlockFS2
 	}
 	if version >= 3 {
-		attr.Handled_access_fs |= landlockFS3
+		attr.Files |= landlockFS3
 	}
 	if version >= 4 {
-		attr.Handled_access_net = landlockNet4
+		attr.Network = landlockNet4
 	}
 	if version >= 5 {
-		attr.Handled_access_fs |= landlockFS5
+		attr.Files |= landlockFS5
 	}
 	return attr
 }
-
-// ruleset lists the exceptions from the rights that Landlock takes away.
-type ruleset struct {
-	fd     int
-	denied uint64 // rights for files
-}
-
-// newRuleset returns a set without exceptions. Kernels accept the fields that they do not know if these are zero.
-func newRuleset(denied unix.LandlockRulesetAttr) (*ruleset, error) {
-	fd, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&denied)), unsafe.Sizeof(denied), 0)
-	if errno != 0 {
-		return nil, fmt.Errorf("landlock: %w", errno)
-	}
-	return &ruleset{int(fd), denied.Handled_access_fs}, nil
-}
-
-// enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
-func (r *ruleset) enter() error {
-	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, uintptr(r.fd), 0, 0); errno != 0 {
-		return fmt.Errorf("landlock: %w", errno)
-	}
-	return nil
-}
-
-// close releases the set. Threads that have entered it stay confined.
-func (r *ruleset) close() { _ = unix.Close(r.fd) }
 
 // allowStart permits the files that are necessary to start the program: the program itself,
 // startFiles, and the libraries of this process, which is the same build. It permits the
 // whole folders of the libraries, so that children still start after an update of a
 // library.
-func allowStart(rules *ruleset, program string) error {
+func allowStart(rules *restrict.Ruleset, program string) error {
 	mapped, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
 		return fmt.Errorf("landlock: %w", err)
@@ -132,7 +104,7 @@ func allowStart(rules *ruleset, program string) error {
 	}
 	allowed[program] = start
 	for path, access := range allowed {
-		if err := rules.allow(path, access); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := rules.Allow(path, access); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("landlock: %s: %w", path, err)
 		}
 	}
@@ -152,29 +124,6 @@ func libraryFolders(mapped, self string) (folders []string) {
 		}
 	}
 	return folders
-}
-
-// allow permits access to a file, or to everything in a folder.
-func (r *ruleset) allow(path string, access uint64) error {
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = unix.Close(fd) }()
-	return r.allowOpen(fd, access)
-}
-
-// allowOpen is like allow for a descriptor. It leaves out the rights for folders if that is a file.
-func (r *ruleset) allowOpen(fd int, access uint64) error {
-	rule := unix.LandlockPathBeneathAttr{Allowed_access: access & r.denied, Parent_fd: int32(fd)}
-	_, _, errno := unix.Syscall6(unix.SYS_LANDLOCK_ADD_RULE, uintptr(r.fd), unix.LANDLOCK_RULE_PATH_BENEATH, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
-	switch {
-	case errno == unix.EINVAL && access&^fileRights != 0:
-		return r.allowOpen(fd, access&fileRights)
-	case errno != 0:
-		return errno
-	}
-	return nil
 }
 
 // landlocked reports whether Landlock is in force. Then this process cannot list the root

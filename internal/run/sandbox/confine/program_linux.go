@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
 )
 
 // ProgramRules lists what a program can reach.
@@ -89,72 +90,28 @@ func programFilter(pid uint32, network bool, landlock int) filter {
 	return f.otherwise(fail(unix.EPERM))
 }
 
-// EnterProgram confines the calling thread, which must then replace this process with the executable. It
-// returns the listener for a Broker, which has to permit that call and each new thread.
-func EnterProgram(r ProgramRules) (listener int, err error) {
+// Plan returns the confinement of the program in the process pid, which must enter it itself.
+func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
 	version, err := needLandlock(r.MaxLandlock)
 	if err != nil {
-		return 0, err
+		return restrict.Plan{}, err
 	}
-	denied := allRights(version)
+	plan := restrict.Plan{Denied: allRights(version), Filter: programFilter(uint32(pid), r.Network, version)}
+	add := func(kind restrict.PathKind, access uint64, paths ...string) {
+		for _, path := range paths {
+			plan.Paths = append(plan.Paths, restrict.Path{Name: path, Access: access, Kind: kind})
+		}
+	}
+	add(restrict.Optional, readRights, libraryFiles...)
 	if r.Network {
-		denied.Handled_access_net = 0
+		plan.Denied.Network = 0
+		add(restrict.Optional, readRights, networkFiles...)
 	}
-	rules, err := newRuleset(denied)
-	if err != nil {
-		return 0, err
-	}
-	defer rules.close()
-	_, _ = unix.Open(r.Executable, unix.O_PATH|unix.O_CLOEXEC, 0) // keeps its inode until it runs, as in CommandRules.hold
-	optional := libraryFiles
-	if r.Network {
-		optional = slices.Concat(optional, networkFiles)
-	}
-	for _, path := range optional {
-		_ = rules.allow(path, readRights) // systems have different ones
-	}
-	err = errors.Join(rules.allowAll(readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable), rules.allowLasting(readRights, r.Read),
-		rules.allowLasting(writeRights, r.Write), rules.allowAll(writeRights, os.DevNull))
-	if err != nil {
-		return 0, err
-	}
-	if err := enter(rules); err != nil {
-		return 0, err
-	}
-	return programFilter(uint32(os.Getpid()), r.Network, version).listen()
-}
-
-// allowLasting is like allowAll for real paths. The program inherits a descriptor that names each of them, for the
-// reasons of CommandRules.hold.
-func (r *ruleset) allowLasting(access uint64, paths []string) error {
-	for _, path := range paths {
-		fd, err := openReal(path, unix.O_DIRECTORY)
-		if errors.Is(err, unix.ENOTDIR) {
-			fd, err = openReal(path, 0)
-		}
-		if errors.Is(err, unix.ELOOP) {
-			return fmt.Errorf("a link has replaced %s or a folder above it: restore the folder, or start the worker again", path)
-		}
-		if err == nil {
-			_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
-		}
-		if err == nil {
-			err = r.allowOpen(fd, access)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-	}
-	return nil
-}
-
-func (r *ruleset) allowAll(access uint64, paths ...string) error {
-	for _, path := range paths {
-		if err := r.allow(path, access); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-	}
-	return nil
+	add(restrict.Executable, readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable)
+	add(restrict.Lasting, readRights, r.Read...)
+	add(restrict.Lasting, writeRights, r.Write...)
+	add(restrict.Required, writeRights, os.DevNull)
+	return plan, nil
 }
 
 // needLandlock returns the version of Landlock to use, or an error if that is too old. limit can be 0.
@@ -170,42 +127,4 @@ func needLandlock(limit int) (int, error) {
 		return 0, fmt.Errorf("the kernel has version %d of Landlock, and the sandbox needs version %d: use Linux 5.19 or later", version, leastLandlock)
 	}
 	return version, nil
-}
-
-// enter takes all capabilities from the calling thread, and applies the rules. With no_new_privs, not even root
-// regains a capability by starting an executable.
-func enter(rules *ruleset) error {
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return fmt.Errorf("the kernel refuses no_new_privs: %w", err)
-	}
-	// The systemd units forbid capset, and give no capabilities.
-	if hasCapabilities() {
-		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-		if err := unix.Capset(&header, &new([2]unix.CapUserData)[0]); err != nil {
-			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
-		}
-	}
-	return rules.enter()
-}
-
-// hasCapabilities reports whether the calling thread may have a capability.
-func hasCapabilities() bool {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var held [2]unix.CapUserData
-	err := unix.Capget(&header, &held[0])
-	return err != nil || held != [2]unix.CapUserData{}
-}
-
-// listen applies the filter to the calling thread, and returns the listener for a Broker.
-func (f filter) listen() (int, error) {
-	listener, err := f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
-	if errors.Is(err, unix.EINVAL) {
-		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has begun to answer,
-		// and the thread repeats it. That is harmless, because each answer can be given twice.
-		listener, err = f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("the kernel refuses a seccomp filter with user notification: %w", errors.Unwrap(err))
-	}
-	return listener, nil
 }

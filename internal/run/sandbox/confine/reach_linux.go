@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
 )
 
 // commandRights are the rights that a command has only outside the protected paths. It can list all folders.
@@ -88,9 +90,9 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer set.close()
+	defer set.Close()
 	for _, folder := range slices.Concat(access.Own, access.Granted) {
-		if fd, err := openReal(folder, unix.O_DIRECTORY); err == nil {
+		if fd, err := restrict.OpenReal(folder, unix.O_DIRECTORY); err == nil {
 			c.hold(fd)
 		}
 	}
@@ -101,13 +103,13 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	c.folders = identities(access.Own, access.Granted)
 	c.stamps = map[string]stamp{}
 	c.mounts = map[string]uint64{}
-	if err := errors.Join(c.allowSurroundings(set), set.allowAll(commandRights, access.Own...)); err != nil {
+	if err := errors.Join(c.allowSurroundings(set), set.AllowAll(commandRights, access.Own...)); err != nil {
 		return 0, fmt.Errorf("landlock: %w", err)
 	}
-	if err := enter(set); err != nil {
+	if err := set.EnterUnprivileged(); err != nil {
 		return 0, err
 	}
-	return commandFilter(version).listen()
+	return restrict.Listen(commandFilter(version))
 }
 
 // hold takes a descriptor, and keeps it until Release. The rule for an open file lasts: an automounter does not remove
@@ -158,10 +160,10 @@ func (c *CommandRules) Remounted() string {
 	return ""
 }
 
-func (c *CommandRules) allowSurroundings(set *ruleset) error {
+func (c *CommandRules) allowSurroundings(set *restrict.Ruleset) error {
 	protected := slices.Concat(c.Hidden, c.ReadOnly, c.access.ReadOnly)
 	if len(protected) == 0 {
-		return set.allowAll(commandRights, "/")
+		return set.AllowAll(commandRights, "/")
 	}
 	ways := Ways(protected)
 	// A rule applies to a file under all its names, so these are compared instead of paths.
@@ -188,7 +190,7 @@ func (c *CommandRules) allowSurroundings(set *ruleset) error {
 }
 
 // allowEntries permits the entries of a folder, except those with one of the paths or identities.
-func (c *CommandRules) allowEntries(set *ruleset, folder string, paths []string, excluded map[identity]bool) {
+func (c *CommandRules) allowEntries(set *restrict.Ruleset, folder string, paths []string, excluded map[identity]bool) {
 	entries, _ := os.ReadDir(folder) // what cannot be listed stays out of reach
 	forgetful := forgetsInodes(folder)
 	for _, e := range entries {
@@ -201,7 +203,7 @@ func (c *CommandRules) allowEntries(set *ruleset, folder string, paths []string,
 			continue
 		}
 		if s := stampOf(fd, ""); !excluded[s.identity] {
-			_ = set.allowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
+			_ = set.AllowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
 			c.mounts[path] = s.mount
 		}
 		if forgetful {
@@ -213,16 +215,16 @@ func (c *CommandRules) allowEntries(set *ruleset, folder string, paths []string,
 }
 
 // allowApart gives rights to a real path, unless that is hidden or has one of the identities.
-func (c *CommandRules) allowApart(set *ruleset, path string, rights uint64, excluded map[identity]bool) {
+func (c *CommandRules) allowApart(set *restrict.Ruleset, path string, rights uint64, excluded map[identity]bool) {
 	if WithinAny(path, c.Hidden) {
 		return
 	}
-	fd, err := openReal(path, 0)
+	fd, err := restrict.OpenReal(path, 0)
 	if err != nil {
 		return // it may have been removed
 	}
 	if s := stampOf(fd, ""); !excluded[s.identity] {
-		_ = set.allowOpen(fd, rights) // as in allowEntries
+		_ = set.AllowOpen(fd, rights) // as in allowEntries
 		c.mounts[path] = s.mount
 	}
 	c.hold(fd)

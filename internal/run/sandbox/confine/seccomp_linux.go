@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/run/sandbox/restrict"
 )
 
 // A child can use only the system calls that the Go runtime and, in a program with cgo, the
@@ -55,7 +57,7 @@ func childFilter(pid uint32) filter {
 // filter to all threads, so this also works in programs with cgo, where
 // syscall.AllThreadsSyscall fails.
 func installFilter() error {
-	other, err := childFilter(uint32(os.Getpid())).install(unix.SECCOMP_FILTER_FLAG_TSYNC)
+	other, err := restrict.Install(childFilter(uint32(os.Getpid())), unix.SECCOMP_FILTER_FLAG_TSYNC)
 	if other != 0 {
 		return fmt.Errorf("seccomp: thread %d already has another filter", other)
 	}

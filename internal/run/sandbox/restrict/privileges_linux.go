@@ -1,0 +1,85 @@
+//go:build linux && (amd64 || arm64)
+
+package restrict
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"syscall"
+	"unsafe"
+)
+
+// Constants of Linux that package syscall lacks.
+const (
+	setNoNewPrivileges = 38
+	capabilityVersion  = 0x20080522
+
+	setModeFilter    = 1
+	newListener      = 1 << 3
+	waitKillableRecv = 1 << 5
+)
+
+// sysSeccomp returns the number of the call seccomp.
+func sysSeccomp() uintptr {
+	if runtime.GOARCH == "arm64" {
+		return 277
+	}
+	return 317
+}
+
+// capabilities has the effective, permitted and inheritable capabilities, in two halves.
+type capabilities [2][3]uint32
+
+// exchange calls capget or capset for the calling thread.
+func (c *capabilities) exchange(call uintptr) syscall.Errno {
+	header := [2]uint32{capabilityVersion}
+	_, _, errno := syscall.RawSyscall(call, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(c)), 0)
+	return errno
+}
+
+// HasCapabilities reports whether the calling thread may have a capability.
+func HasCapabilities() bool {
+	var held capabilities
+	return held.exchange(syscall.SYS_CAPGET) != 0 || held != capabilities{}
+}
+
+// EnterUnprivileged takes all capabilities from the calling thread, and applies the rules. With no_new_privs, not even
+// root regains a capability by starting an executable.
+func (r *Ruleset) EnterUnprivileged() error {
+	if _, _, errno := syscall.Syscall6(syscall.SYS_PRCTL, setNoNewPrivileges, 1, 0, 0, 0, 0); errno != 0 {
+		return fmt.Errorf("the kernel refuses no_new_privs: %w", errno)
+	}
+	// The systemd units forbid capset, and give no capabilities.
+	if HasCapabilities() {
+		if errno := new(capabilities).exchange(syscall.SYS_CAPSET); errno != 0 {
+			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", errno)
+		}
+	}
+	return r.Enter()
+}
+
+// Install applies a seccomp filter to the calling thread. The meaning of the result depends on the flags.
+func Install(filter []syscall.SockFilter, flags uintptr) (int, error) {
+	p := syscall.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	n, _, errno := syscall.Syscall(sysSeccomp(), setModeFilter, flags, uintptr(unsafe.Pointer(&p)))
+	runtime.KeepAlive(filter)
+	if errno != 0 {
+		return 0, fmt.Errorf("seccomp: %w", errno)
+	}
+	return int(n), nil
+}
+
+// Listen applies a seccomp filter to the calling thread, and returns the listener for a confine.Broker.
+func Listen(filter []syscall.SockFilter) (int, error) {
+	listener, err := Install(filter, newListener|waitKillableRecv)
+	if errors.Is(err, syscall.EINVAL) {
+		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has begun to answer,
+		// and the thread repeats it. That is harmless, because each answer can be given twice.
+		listener, err = Install(filter, newListener)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("the kernel refuses a seccomp filter with user notification: %w", errors.Unwrap(err))
+	}
+	return listener, nil
+}
