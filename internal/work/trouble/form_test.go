@@ -75,6 +75,9 @@ var furtherProblems = []func(*Facts){
 		f.SlotOccupants = map[string][]SlotOccupant{"w": {{Deployment: "a-*"}, {Deployment: "b-*", Slots: 7}}}
 		f.Shortages = map[string][]*api.SlotShortage{"w": {{Deployment: "c"}, {Deployment: "d", Method: "D.Read"}}}
 	}),
+	func(f *Facts) {
+		f.Reads = []FailingReads{{Deployment: "a-*", NoWorker: true}, {Deployment: "b-*", Method: "B.Get", Timeouts: 3, Last: "b-1"}}
+	},
 	failing(&api.Overview{RetryingTasks: 1, Retrying: []*api.FailureGroup{{Cause: "returned: workers keep stopping", Count: 1, Task: "a"}}}),
 	failing(&api.Overview{Owed: &api.FailureGroup{Count: 1}}),
 	failing(&api.Overview{Unheard: &api.FailureGroup{Count: 1}, Awaited: &api.FailureGroup{Count: 1}, Unconfirmed: &api.FailureGroup{Count: 1}}),

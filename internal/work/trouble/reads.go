@@ -15,11 +15,11 @@ func (f *finder) reads() {
 		switch {
 		case found[r.Deployment]:
 		case r.NoWorker:
-			remedy := `start a worker with the needs that "farm deployment show '` + r.Deployment + `'" lists`
-			f.add(Reads, r.Deployment, remedy, "no worker can run the reads of the deployment %s", r.Deployment)
+			needs := remedy{"See its needs", showDeployment(r.Deployment)}
+			f.add(Reads, r.Deployment, needs, "no worker can run the reads of the deployment %s", r.Deployment)
 		default:
-			const remedy = `make slow reads quicker, or add workers if "farm worker list" shows busy ones`
-			f.add(Reads, r.Deployment, remedy, "reads of %s keep timing out: %d recently, the last in %s", r.Method, r.Timeouts, r.Last)
+			load := remedy{"See whether the workers are busy", "farm worker list"}
+			f.add(Reads, r.Deployment, load, "reads of %s keep timing out, %d of them recently, the last in %s", r.Method, r.Timeouts, r.Last)
 		}
 		found[r.Deployment] = true
 	}

@@ -16,10 +16,10 @@ func TestFailingReadsAreOneProblemForEachDeployment(t *testing.T) {
 	if len(found) != 2 {
 		t.Fatalf("the problems are %v", found)
 	}
-	if p := found[0]; p.Subject != "a-*" || !strings.Contains(p.Remedy, `"farm deployment show 'a-*'"`) {
+	if p := found[0]; p.Subject != "a-*" || !strings.Contains(p.Remedy, "farm deployment show 'a-*'") {
 		t.Errorf("the lack of a worker is %v", p)
 	}
-	if p := found[1]; p.Message != "reads of B.Get keep timing out: 4 recently, the last in b-1" {
+	if p := found[1]; p.Message != "reads of B.Get keep timing out, 4 of them recently, the last in b-1" {
 		t.Errorf("the timeouts are %v", p)
 	}
 }
