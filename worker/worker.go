@@ -56,6 +56,7 @@ func New(cfg Setup) (*Worker, error) {
 		c.Has = kinds.WithLevel(c.Has, feature.Deployments.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.Replies.Level())
 		c.Has = kinds.WithLevel(c.Has, feature.RecordedSteps.Level())
+		c.Has = kinds.WithLevel(c.Has, feature.StoreEvery.Level())
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
