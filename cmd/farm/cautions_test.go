@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestRetryWithoutCautions(t *testing.T) {
 	run := commandsWithHandlers(t)
@@ -10,8 +13,14 @@ func TestRetryWithoutCautions(t *testing.T) {
 	run("submit --after plain --after keyed --after-finished --handler pass").has(t, 0)
 
 	run("task show -o {{.cautions}} keyed").check(t, 0, "[unique once]\n", "")
-	run("task show seen").has(t, 0, "seen: its client may have seen the failure")
-	run("task list --state failed").has(t, 0, "CAUTIONS", "unique,once", "listed 2 tasks with cautions", "1 once: it was meant")
+	if shown := run("task show seen").out; !strings.Contains(shown, "caution    seen: its client may have seen the failure") {
+		t.Errorf("the task is shown as %s", shown)
+	}
+	listed := run("task list --state failed")
+	listed.has(t, 0, "listed 2 tasks with cautions", "1 once: it was meant")
+	if !strings.Contains(listed.out, "declined\tunique,once\n") {
+		t.Errorf("the list is %s", listed.out)
+	}
 	run("task retry --without-cautions plain").has(t, exitUsage, "needs --all")
 
 	run("queue pause default").has(t, 0)

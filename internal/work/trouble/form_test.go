@@ -57,6 +57,7 @@ var furtherProblems = []func(*Facts){
 	},
 	func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Waiting[0].Held = true, true },
 	func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Waiting[0].Cause = true, "node-memory" },
+	func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Waiting[0].Cause = true, "handler" },
 	func(f *Facts) {
 		f.Schedules[0].Problem = `tick.1: limit: no room for a file: remove the tasks of finished jobs with "farm task remove"`
 	},
@@ -115,7 +116,9 @@ func checkForm(t *testing.T, message, remedy string) {
 	if command == "" || commandName.MatchString(words) || strings.Count(command, "farm ") != 1 {
 		t.Errorf("%q and %q do not have exactly one command, at the end", message, remedy)
 	}
-	if m := changesWork.FindStringSubmatch(command); changesMany.MatchString(words) || m != nil && !oneName.MatchString(m[1]) {
+	change := changesWork.FindStringSubmatch(command)
+	isSelection := change != nil && !oneName.MatchString(change[1])
+	if isSelection || changesMany.MatchString(words) {
 		t.Errorf("%q and %q advise a change of a selection", message, remedy)
 	}
 }

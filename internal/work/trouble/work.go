@@ -30,18 +30,20 @@ func (f *finder) waitingTasks() {
 	}
 	for _, g := range f.Overview.GetWaiting() {
 		kind, r, since := Stuck, see("farm task show "+g.Task), ""
-		switch {
+		switch cause := waiting.Cause(g.Cause); {
 		case g.Blocked && g.Stuck:
 		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
 			kind, since = Waiting, " since "+date(g.Oldest)
 		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
 			continue
-		case waiting.Cause(g.Cause) == waiting.NodeMemory:
+		case cause == waiting.NodeMemory:
 			r = see("farm queue list")
 		case g.Held:
 			r = see("farm job list")
 		case paused[g.Queue]:
 			kind, r = Paused, remedy{"To continue", "farm queue resume " + g.Queue}
+		case cause == waiting.Handler, cause == waiting.Label: // the other reasons say what to start
+			r = remedy{"Start a worker that has it, and see", "farm worker list"}
 		default:
 			r = see("farm worker list")
 		}

@@ -148,6 +148,9 @@ func showWorkers(j *tasks.Job, line func(name string, v any)) {
 	for _, s := range j.Stragglers() {
 		line("straggler", s)
 	}
+	if late := j.Stragglers(); len(late) > 0 {
+		line("advice", late[0].Remedy())
+	}
 	if workers := j.Workers(); len(workers) > 1 {
 		for _, w := range workers {
 			line("worker", workerText(w))

@@ -77,6 +77,9 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		for _, failure := range view.LoopFailures(l) {
 			line("error", failure)
 		}
+		if l.State == tasks.Failed {
+			line("advice", "correct the cause, and repeat the loop's command with --resume '{}' --id "+l.ID)
+		}
 	})
 }
 
