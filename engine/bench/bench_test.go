@@ -49,6 +49,11 @@ var allPrograms = []program{
 	{"Particles", programs.Particles, 500, 10},
 	{"Random", programs.Random, 300_000, 100},
 	{"Heat", programs.Heat, 200, 8},
+	{"Records", programs.Records, 300_000, 100},
+	{"Heap", programs.Heap, 20_000, 100},
+	{"Iterate", programs.Iterate, 1_000_000, 100},
+	{"Mirrors", programs.Mirrors, 2_000, 10},
+	{"Rotate", programs.Rotate, 50_000, 20},
 }
 
 // runner runs programs and measures their CPU time.

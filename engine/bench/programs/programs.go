@@ -4,6 +4,8 @@
 package programs
 
 import (
+	"container/heap"
+	"encoding/binary"
 	"math"
 	"math/bits"
 	"math/rand"
@@ -258,4 +260,124 @@ func Heat(n int) int {
 	plate = nil // the benchmark should not measure how a namespace stores the plates
 	nextPlate = nil
 	return int(centre)
+}
+
+// Records writes and reads n binary records with small functions of a library.
+func Records(n int) int {
+	data := make([]byte, 8*n)
+	for i := 0; i < n; i++ {
+		binary.LittleEndian.PutUint32(data[8*i:], uint32(i%50))
+		binary.LittleEndian.PutUint32(data[8*i+4:], uint32(i%1000))
+	}
+	sums := make([]int, 50)
+	for at := 0; at < len(data); at += 8 {
+		sums[binary.LittleEndian.Uint32(data[at:])] += int(binary.LittleEndian.Uint32(data[at+4:]))
+	}
+	return sums[7]
+}
+
+type queue struct{ costs []int }
+
+func (q *queue) Len() int           { return len(q.costs) }
+func (q *queue) Less(i, j int) bool { return q.costs[i] < q.costs[j] }
+func (q *queue) Swap(i, j int)      { q.costs[i], q.costs[j] = q.costs[j], q.costs[i] }
+func (q *queue) Push(x any)         { q.costs = append(q.costs, x.(int)) }
+
+func (q *queue) Pop() any {
+	last := q.costs[len(q.costs)-1]
+	q.costs = q.costs[:len(q.costs)-1]
+	return last
+}
+
+// Heap passes n numbers through a priority queue, whose methods a library calls.
+func Heap(n int) int {
+	q := &queue{}
+	for i := 0; i < n; i++ {
+		heap.Push(q, i*7919%10007)
+	}
+	sum := 0
+	for i := 0; i < n; i++ {
+		sum += i % 7 * heap.Pop(q).(int)
+	}
+	return sum
+}
+
+func upTo(n int) func(func(int) bool) {
+	return func(yield func(int) bool) {
+		for i := 0; i < n; i++ {
+			if !yield(i) {
+				return
+			}
+		}
+	}
+}
+
+func filter(numbers func(func(int) bool), keep func(int) bool) func(func(int) bool) {
+	return func(yield func(int) bool) {
+		for x := range numbers {
+			if keep(x) && !yield(x) {
+				return
+			}
+		}
+	}
+}
+
+// Iterate adds the even numbers below n through two iterators.
+func Iterate(n int) int {
+	sum := 0
+	for x := range filter(upTo(n), func(x int) bool { return x%2 == 0 }) {
+		sum += x
+	}
+	return sum
+}
+
+func bounce(at vector, mirrors []vector, depth int) float64 {
+	nearest := mirrors[0]
+	for _, m := range mirrors {
+		if m.minus(at).length() < nearest.minus(at).length() {
+			nearest = m
+		}
+	}
+	if depth == 0 {
+		return at.length()
+	}
+	return 1 + bounce(nearest.minus(at.minus(nearest)).minus(vector{1, 2}), mirrors, depth-1)
+}
+
+// Mirrors reflects n points several times, with small structs in a recursive function.
+func Mirrors(n int) int {
+	mirrors := make([]vector, 30)
+	for i := range mirrors {
+		mirrors[i] = vector{float64(i % 6 * 5), float64(i / 6 * 7)}
+	}
+	sum := 0
+	for i := 0; i < n; i++ {
+		sum += int(bounce(vector{float64(i % 31), float64(i % 37)}, mirrors, 4))
+	}
+	return sum
+}
+
+type rotation [3][3]int
+
+func (a rotation) times(b rotation) rotation {
+	var c rotation
+	for i := 0; i < 3; i++ {
+		for j := 0; j < 3; j++ {
+			for k := 0; k < 3; k++ {
+				c[i][j] += a[i][k] * b[k][j]
+			}
+		}
+	}
+	return c
+}
+
+// Rotate multiplies n small matrices, which are arrays and so are passed as values.
+func Rotate(n int) int {
+	pose, turn := rotation{{1, 2, 3}, {4, 5, 6}, {7, 8, 9}}, rotation{{0, -1, 0}, {0, 0, 1}, {1, 0, 0}}
+	sum := 0
+	for i := 0; i < n; i++ {
+		pose = pose.times(turn)
+		sum += pose[i%3][0] * (i % 5)
+	}
+	return sum
 }

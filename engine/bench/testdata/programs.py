@@ -5,9 +5,11 @@ contains the result and the CPU time in seconds.
 """
 
 import functools
+import heapq
 import math
 import queue
 import random
+import struct
 import sys
 import threading
 import time
@@ -217,6 +219,73 @@ def Heat(n):
                 next_plate[i][j] = (plate[i - 1][j] + plate[i + 1][j] + plate[i][j - 1] + plate[i][j + 1]) / 4
         plate, next_plate = next_plate, plate
     return int(plate[n // 2][n // 2])
+
+
+def Records(n):
+    data, word = bytearray(8 * n), struct.Struct("<I")
+    for i in range(n):
+        word.pack_into(data, 8 * i, i % 50)
+        word.pack_into(data, 8 * i + 4, i % 1000)
+    sums = [0] * 50
+    for at in range(0, len(data), 8):
+        sums[word.unpack_from(data, at)[0]] += word.unpack_from(data, at + 4)[0]
+    return sums[7]
+
+
+def Heap(n):
+    costs = []
+    for i in range(n):
+        heapq.heappush(costs, i * 7919 % 10007)
+    return sum(i % 7 * heapq.heappop(costs) for i in range(n))
+
+
+def Iterate(n):
+    def up_to(n):
+        for i in range(n):
+            yield i
+
+    def keep_if(numbers, keep):
+        for x in numbers:
+            if keep(x):
+                yield x
+
+    total = 0
+    for x in keep_if(up_to(n), lambda x: x % 2 == 0):
+        total += x
+    return total
+
+
+def bounce(at, mirrors, depth):
+    nearest = mirrors[0]
+    for m in mirrors:
+        if m.minus(at).length() < nearest.minus(at).length():
+            nearest = m
+    if depth == 0:
+        return at.length()
+    return 1 + bounce(nearest.minus(at.minus(nearest)).minus(Vector(1.0, 2.0)), mirrors, depth - 1)
+
+
+def Mirrors(n):
+    mirrors = [Vector(float(i % 6 * 5), float(i // 6 * 7)) for i in range(30)]
+    return sum(int(bounce(Vector(float(i % 31), float(i % 37)), mirrors, 4)) for i in range(n))
+
+
+def times(a, b):
+    c = [[0] * 3 for _ in range(3)]
+    for i in range(3):
+        for j in range(3):
+            for k in range(3):
+                c[i][j] += a[i][k] * b[k][j]
+    return c
+
+
+def Rotate(n):
+    pose, turn = [[1, 2, 3], [4, 5, 6], [7, 8, 9]], [[0, -1, 0], [0, 0, 1], [1, 0, 0]]
+    total = 0
+    for i in range(n):
+        pose = times(pose, turn)
+        total += pose[i % 3][0] * (i % 5)
+    return total
 
 
 for line in sys.stdin:
