@@ -83,7 +83,10 @@ func entriesHold() bool {
 		return true
 	}
 	type reverse func([]int, int8, any, string, *int, float32, complex128) (complex128, float32, *int, string, any, int8, []int)
-	args := []Operand{{0, 0, 1, 2}, {0, 2, 0, 1}, {1, 0, 2, 0}, {3, 3, 1, 1}, {4, 0, 1, 0}, {0, 4, 0, 1}, {0, 5, 0, 2}}
+	args := []Operand{
+		{Ptrs: 1, Nums: 2}, {Num: 2, Nums: 1}, {Ptr: 1, Ptrs: 2}, {Ptr: 3, Num: 3, Ptrs: 1, Nums: 1},
+		{Ptr: 4, Ptrs: 1}, {Num: 4, Nums: 1}, {Num: 5, Nums: 2},
+	}
 	results := []Operand{args[6], args[5], args[4], args[3], args[2], args[1], args[0]}
 	t := reflect.TypeFor[reverse]()
 	f := NewWordFuncMaker(t, NewSignature(t, args, results)).Make(echo{}, nil, nil)

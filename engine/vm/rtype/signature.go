@@ -198,10 +198,11 @@ type sampleCall func(a int8, x float32, s []int, c [0]int, z, y, w complex128, v
 // callsHold checks that compiled code passes arguments and results as a Signature expects.
 func callsHold() bool {
 	args := []Operand{
-		{0, 0, 0, 1}, {0, 1, 0, 1}, {0, 2, 1, 2}, {}, {0, 4, 0, 2}, {0, 6, 0, 2}, {0, 8, 0, 2},
-		{1, 0, 2, 0}, {3, 10, 1, 1}, {0, 11, 0, 1}, {0, 12, 0, 1},
+		{Nums: 1}, {Num: 1, Nums: 1}, {Num: 2, Ptrs: 1, Nums: 2}, {},
+		{Num: 4, Nums: 2}, {Num: 6, Nums: 2}, {Num: 8, Nums: 2},
+		{Ptr: 1, Ptrs: 2}, {Ptr: 3, Num: 10, Ptrs: 1, Nums: 1}, {Num: 11, Nums: 1}, {Num: 12, Nums: 1},
 	}
-	results := []Operand{{0, 0, 0, 1}, {0, 1, 1, 1}, {0, 2, 0, 1}, {0, 3, 0, 2}, {1, 0, 2, 0}}
+	results := []Operand{{Nums: 1}, {Num: 1, Ptrs: 1, Nums: 1}, {Num: 2, Nums: 1}, {Num: 3, Nums: 2}, {Ptr: 1, Ptrs: 2}}
 	var fn sampleCall = func(a int8, x float32, s []int, _ [0]int, z, y, w complex128, v any, t string, u float64, b bool) (
 		float32, string, int16, complex128, any) {
 		if !b {
