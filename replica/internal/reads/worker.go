@@ -3,6 +3,7 @@ package reads
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -15,6 +16,10 @@ import (
 
 // maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is sent again.
 const maxCopies = 200_000
+
+// loadingTime is added to the timeout that a worker gets. Review ends a late read long before, and
+// the worker then only finishes the loading of the object, from which the next read gains.
+const loadingTime = time.Minute
 
 // Worker is the stream of a worker. The lock of its table guards it.
 type Worker struct {
@@ -85,7 +90,7 @@ func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, 
 		Namespace:  n.Name,
 		Load:       load,
 		Work:       slices.Concat(r.work, v.Body),
-		Timeout:    int64(2 * r.timeout), // Review comes first
+		Timeout:    int64(r.timeout + loadingTime),
 		Kind:       string(kinds.Program),
 		Deployment: v.Pattern,
 		Attached:   v.attached,
