@@ -349,6 +349,10 @@ func (c *Cluster) exitError(i int, p *nodeProcess) error {
 			`move that folder away, and run "farm restore --paused --dir %[1]s farm.backup"`, c.opt.Dir)
 		return fmt.Errorf("node %s ended: %w%s\n%s", c.nodes[i].ID, bug.ErrExit, c.logTail(i), remedy)
 	}
+	if status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signal() == syscall.SIGKILL {
+		// The node had no chance to log anything about its end.
+		return fmt.Errorf("node %s ended: %w", c.nodes[i].ID, p.err)
+	}
 	how := "exit status 0"
 	if p.err != nil {
 		how = p.err.Error()

@@ -260,7 +260,7 @@ func TestExitIsTold(t *testing.T) {
 	if err := unix.Kill(c.PID(2), unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-exits; !strings.HasPrefix(got, "2 node n3 ended: signal: killed") {
+	if got := <-exits; got != "2 node n3 ended: signal: killed" {
 		t.Error(got)
 	}
 }

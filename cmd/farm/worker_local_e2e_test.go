@@ -21,6 +21,10 @@ func TestWorkerFindsFarmDev(t *testing.T) {
 		script.env = append(slices.Clone(u.env), variable)
 		script.want(exitUsage, "--join HOST:PORT", "worker", "--check")
 	}
+	elsewhere := u
+	elsewhere.env = append(slices.Clone(u.env), "FARM_ADDR=127.0.0.1:1")
+	elsewhere.want(0, "join=127.0.0.1:1 ", "worker", "--check")
+	elsewhere.want(0, "join=127.0.0.1:2 ", "worker", "--check", "--join", "127.0.0.1:2")
 	w := &runningNode{Cmd: farmProcess(t.Context(), u.dir, "worker", "--slots", "1", "--label", "own=yes")}
 	w.Env = append(w.Env, u.env...)
 	w.Stderr = t.Output()

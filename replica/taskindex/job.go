@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"farm/api"
 	"farm/internal/work/names"
@@ -51,12 +52,16 @@ func (j *liveJob) add(t *scheduler.TaskRecord, c *class) {
 func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.Token, now int64) error {
 	r := x.newReader(ctx, token, now)
 	begins := map[string][]queuedGroup{}
+	typical := map[string]time.Duration{}
 	r.step(func(s *scheduler.State) {
 		reasons := s.WaitReasons()
 		for _, j := range jobs {
 			j.StoredBytes += r.data.jobBytes[nameOf(jobName, j.Id)]
 			if j.Finished == 0 {
 				begins[j.Id] = queuedBegin(s, reasons, j.Id)
+			}
+			if job := s.Job(j.Id); j.Finished == 0 && job != nil {
+				typical[j.Id] = time.Duration(job.TypicalInput())
 			}
 		}
 	})
@@ -70,9 +75,27 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.
 			j.StoredBytes += live.bytes
 			j.Running, j.Waiting = live.running, r.whyWaits(j, live, begins[j.Id])
 			j.Stragglers = r.stragglersOf(live)
+			j.Rate = recentRate(j.Rate, live.running, typical[j.Id])
 		}
 	}
 	return r.err
+}
+
+// recentRate returns the inputs per second of a running job, given its pace and the typical time of its
+// latest inputs.
+//
+// The pace covers five minutes or more. After 10,000 quick inputs, it would promise that 100 slow ones
+// take three seconds. So the latest inputs decide if they are much slower. They never raise the rate,
+// because their median ignores the few long inputs that can dominate a job.
+func recentRate(pace float64, running uint64, typical time.Duration) float64 {
+	const slowdown = 2 // below this, the steadier pace is better
+	if running == 0 || typical == 0 {
+		return pace
+	}
+	if recent := float64(running) / typical.Seconds(); slowdown*recent < pace {
+		return recent
+	}
+	return pace
 }
 
 // queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it. That task is not in the job.

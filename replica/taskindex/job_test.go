@@ -1,7 +1,10 @@
 package taskindex
 
 import (
+	"fmt"
+	"math"
 	"testing"
+	"time"
 
 	"farm/api"
 	"farm/replica/apiconv"
@@ -38,6 +41,35 @@ func TestWhyAJobWaits(t *testing.T) {
 		err := New(func(view func(*scheduler.State)) { view(s) }).Describe(t.Context(), []*api.Job{j}, nil, 0)
 		if err != nil || j.Waiting.GetCause() != c.cause || j.Waiting.GetFold() != c.fold {
 			t.Errorf("the reason is %v, %v; want %q", j.Waiting, err, c.cause)
+		}
+	}
+}
+
+// 1,000 inputs take a millisecond each, and the next ones ten seconds each.
+func TestRateFollowsSlowerInputs(t *testing.T) {
+	f := newIndexedState(t, scheduler.NewestLevel)
+	f.apply(workerUp("w", 1), &scheduler.OpenJob{ID: "j"})
+	next := 0
+	submit := func() string {
+		next++
+		id := fmt.Sprint("j.", next)
+		f.apply(&scheduler.Submit{ID: id, Job: "j", Kind: scheduler.Run, Inputs: 1})
+		return id
+	}
+	running := submit()
+	for _, phase := range []struct {
+		inputs int
+		took   time.Duration
+	}{{1000, time.Millisecond}, {8, 10 * time.Second}} {
+		for range phase.inputs {
+			f.pass(phase.took)
+			f.apply(f.report(running, ""))
+			running = submit()
+		}
+		j := apiconv.Job(f.state.Job("j"))
+		err := f.index.Describe(t.Context(), []*api.Job{j}, nil, 0)
+		if inputs := j.Rate * phase.took.Seconds(); err != nil || math.Abs(inputs-1) > 0.01 {
+			t.Errorf("inputs of %v have the rate %v, %v", phase.took, j.Rate, err)
 		}
 	}
 }

@@ -123,7 +123,8 @@ func (l *limiter) reason(now int64) string {
 // missing describes which worker the tasks with these needs wait for.
 func (set *needsSet) missing(workers []*Worker) string {
 	needs := withoutBars(set.needs)
-	what, notAllowed := describeNeeds(needs), ""
+	named := withoutCommonLevels(needs, workers)
+	what, notAllowed := describeNeeds(named), ""
 	if len(set.group.workers) == 0 {
 		notAllowed = cmp.Or(missingPermission(needs, workers), missingFolder(needs, workers))
 	}
@@ -136,7 +137,7 @@ func (set *needsSet) missing(workers []*Worker) string {
 		return notAllowed
 	case len(set.group.workers) == 0 && what == "":
 		return "a worker without handlers, there is none"
-	case len(set.group.workers) == 0 && len(needs) > 1:
+	case len(set.group.workers) == 0 && len(named) > 1:
 		return what + ", no worker has all of them"
 	case len(set.group.workers) == 0:
 		return what + ", no worker has it"
@@ -144,6 +145,16 @@ func (set *needsSet) missing(workers []*Worker) string {
 		return "a worker, all are busy or draining"
 	}
 	return fmt.Sprintf("a worker with %s, all are busy or draining", what)
+}
+
+// withoutCommonLevels leaves out each feature level that excludes none of the workers, because no task
+// waits for such a level.
+func withoutCommonLevels(needs []string, workers []*Worker) []string {
+	others := slices.DeleteFunc(slices.Clone(needs), kinds.IsLevel)
+	return slices.DeleteFunc(slices.Clone(needs), func(need string) bool {
+		isExcluded := func(w *Worker) bool { return w.fits(others) && !slices.Contains(w.Has, need) }
+		return kinds.IsLevel(need) && !slices.ContainsFunc(workers, isExcluded)
+	})
 }
 
 // endDraining is the remedy for tasks whose workers all drain.
@@ -230,7 +241,7 @@ func describeNeeds(needs []string) string {
 func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	g, r := sub.needs.group, sub.requirement
 	worker, them := "a worker with ", "no worker"
-	if needs := describeNeeds(withoutBars(sub.needs.needs)); needs != "" {
+	if needs := describeNeeds(withoutCommonLevels(withoutBars(sub.needs.needs), d.p.workers)); needs != "" {
 		worker, them = worker+needs+" and ", "none of these"
 	}
 	if sub.server != nil { // without the amounts, so that tasks of all sizes have the same reason

@@ -157,6 +157,20 @@ func TestWaitsFor(t *testing.T) {
 	want(Demand{Queue: "q"}, Paused, "queue q, it is paused")
 }
 
+func TestWaitNamesOnlyLevelsThatExcludeAWorker(t *testing.T) {
+	p := New(newMemoryStore())
+	addWorker(p, "h", Capacity{}, "handler:resize")
+	addWorker(p, "new", Capacity{}, "level:9")
+	x := addTask(p, 1, Demand{Needs: []string{"level:9"}})
+	if got := p.Describer().WaitsFor(x); got != "a worker, all are busy or draining" {
+		t.Errorf("all workers have the level: %q", got)
+	}
+	addWorker(p, "old", Capacity{Slots: 1})
+	if got := p.Describer().WaitsFor(x); got != "a worker with level 9, all are busy or draining" {
+		t.Errorf("an idle worker lacks the level: %q", got)
+	}
+}
+
 // A task that passes through an existing bucket needs no memory.
 func TestNoAllocations(t *testing.T) {
 	p := New(newMemoryStore())

@@ -55,7 +55,8 @@ func (a *actions) devCommand() *cli.Command {
 		UsageText: "farm dev [-n 3] [--dir .farm]",
 		Description: "Run until Ctrl-C. Commands in the same folder, or in one below it, use this farm. The data stays in --dir for " +
 			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it, except after a panic of the scheduler. Tasks that ask for CPUs, " +
-			"memory or other resources run on the first node, because all nodes share this machine.\n\n" +
+			"memory or other resources run on the first node, because all nodes share this machine. " +
+			"If another program has the ports of the folder, the farm uses other ones for this run.\n\n" +
 			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
 			"It runs programs and commands unless it is --open. On a system without a sandbox, it runs only yours. " +
 			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
@@ -107,7 +108,7 @@ type exit struct {
 
 func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	exits := make(chan exit, 64)
-	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, NoSandbox: o.noSandbox, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, AnyPorts: true, Open: o.open, NoSandbox: o.noSandbox, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():

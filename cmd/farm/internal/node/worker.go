@@ -68,7 +68,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
 			"Ending: After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
-			"Joining: Without --join, a token, --config and FARM_ADDR, the worker joins the \"farm dev\" of this folder or of one above it. " +
+			"Joining: Without --join, a token, --config and FARM_ADDR, the worker joins the \"farm dev\" of this folder or of one above it. FARM_ADDR is the default of --join. " +
 			"With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
 			"of a running farm, which it finds through --join or like any other command, and needs the role admin. --slurm does the same in allocations of Slurm. " +
 			"docs/workers.md has the details.\n\n" +

@@ -22,8 +22,14 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 		return err
 	}
 	const advice = `name a node of the farm with --join HOST:PORT; "farm node list" shows the addresses`
+	if list := os.Getenv(cmdline.AddrEnv); list != "" && !c.IsSet("join") {
+		if o.join, err = connect.SplitAddrs(list); err != nil {
+			return cmdline.UsageErrorf("worker: %s: %v: %s", cmdline.AddrEnv, err, advice)
+		}
+		return nil
+	}
 	hasSettings := slices.ContainsFunc([]string{"join", "config", "token", "token-file"}, c.IsSet)
-	if hasSettings || os.Getenv(cmdline.AddrEnv) != "" {
+	if hasSettings {
 		return cmdline.UsageErrorf("worker: %s", advice)
 	}
 	dir, _ := localdir.Find()

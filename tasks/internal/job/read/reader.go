@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/work/kinds"
+	"farm/internal/work/remark"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -33,6 +35,8 @@ type Reader struct {
 	gaps     record.Gaps
 
 	joined *joined // nil before the end of the inputs
+
+	sawPrints bool // see remarkOnPrints
 
 	last, lastBatch string // the tasks whose standard error has had its turn; retries interrupt the inputs of a batch
 }
@@ -121,6 +125,7 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 	if t.Task == nil || err != nil {
 		return false, err
 	}
+	r.remarkOnPrints(ctx, t.Task)
 	r.gaps.Add(r.position, r.position+t.Skipped)
 	r.position += t.Skipped
 	r.task, r.input = t, Input{Task: t.Task, Of: len(t.Results)}
@@ -133,6 +138,16 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 		err = fmt.Errorf("%w: task %s has no results", conn.ErrNotFound, t.Id)
 	}
 	return err == nil, err
+}
+
+// remarkOnPrints points to the output of the first task that has printed something. The results lack
+// that output, unless the task is a command.
+func (r *Reader) remarkOnPrints(ctx context.Context, t *api.Task) {
+	if r.sawPrints || t.StdoutBytes+t.StderrBytes == 0 || t.Kind == string(kinds.Command) {
+		return
+	}
+	r.sawPrints = true
+	remark.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", t.Id))
 }
 
 // readFailure asks for the inputs of the present task, which has not succeeded, and for the number of retries.
