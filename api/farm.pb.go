@@ -301,6 +301,8 @@ const (
 	ChangeStep_STOP        ChangeStep_Change = 2  // the loop begins no further round
 	ChangeStep_UNDO        ChangeStep_Change = 3  // ends its tasks; the client then restores Step.changed
 	ChangeStep_REMOVE      ChangeStep_Change = 4  // forgets a loop
+	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its cells, and the next OpenStep lets them run again. From feature level 10
+	ChangeStep_SKIP        ChangeStep_Change = 41 // id names a failed message, without which its loop continues. From feature level 10
 	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and token; from feature level 10
 )
 
@@ -312,6 +314,8 @@ var (
 		2:  "STOP",
 		3:  "UNDO",
 		4:  "REMOVE",
+		40: "INTERRUPT",
+		41: "SKIP",
 		50: "RESUME",
 	}
 	ChangeStep_Change_value = map[string]int32{
@@ -320,6 +324,8 @@ var (
 		"STOP":        2,
 		"UNDO":        3,
 		"REMOVE":      4,
+		"INTERRUPT":   40,
+		"SKIP":        41,
 		"RESUME":      50,
 	}
 )
@@ -19938,6 +19944,8 @@ type Step struct {
 	Replaced      []uint32          `protobuf:"varint,25,rep,packed,name=replaced,proto3" json:"replaced,omitempty"`                                                                      // it was set, restored or removed after the step had changed it
 	Obstacles     map[uint32]string `protobuf:"bytes,26,rep,name=obstacles,proto3" json:"obstacles,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // reasons against an undo, at most 100
 	Failed        []*Task           `protobuf:"bytes,27,rep,name=failed,proto3" json:"failed,omitempty"`                                                                                  // cells and messages, as in MessageList; at most one of a plain step
+	Overwrites    string            `protobuf:"bytes,40,opt,name=overwrites,proto3" json:"overwrites,omitempty"`                                                                          // names the variables of a loop that other work has changed; replaced has their namespaces
+	Repaired      bool              `protobuf:"varint,41,opt,name=repaired,proto3" json:"repaired,omitempty"`                                                                             // an undo of the loop takes back its repairs too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20243,6 +20251,20 @@ func (x *Step) GetFailed() []*Task {
 		return x.Failed
 	}
 	return nil
+}
+
+func (x *Step) GetOverwrites() string {
+	if x != nil {
+		return x.Overwrites
+	}
+	return ""
+}
+
+func (x *Step) GetRepaired() bool {
+	if x != nil {
+		return x.Repaired
+	}
+	return false
 }
 
 type LoopList struct {
@@ -22016,18 +22038,20 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
-	"storeEvery\"\xa1\x01\n" +
+	"storeEvery\"\xba\x01\n" +
 	"\n" +
 	"ChangeStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
-	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"O\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"h\n" +
 	"\x06Change\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04SEAL\x10\x01\x12\b\n" +
 	"\x04STOP\x10\x02\x12\b\n" +
 	"\x04UNDO\x10\x03\x12\n" +
 	"\n" +
-	"\x06REMOVE\x10\x04\x12\n" +
+	"\x06REMOVE\x10\x04\x12\r\n" +
+	"\tINTERRUPT\x10(\x12\b\n" +
+	"\x04SKIP\x10)\x12\n" +
 	"\n" +
 	"\x06RESUME\x102\"d\n" +
 	"\aGetStep\x12\x0e\n" +
@@ -22070,7 +22094,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\v\n" +
-	"\tListLoops\"\xec\t\n" +
+	"\tListLoops\"\xa8\n" +
+	"\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06undone\x18\x02 \x01(\bR\x06undone\x12\x14\n" +
@@ -22117,7 +22142,11 @@ const file_farm_proto_rawDesc = "" +
 	"\achanged\x18\x18 \x03(\rR\achanged\x12\x1a\n" +
 	"\breplaced\x18\x19 \x03(\rR\breplaced\x12:\n" +
 	"\tobstacles\x18\x1a \x03(\v2\x1c.farm.v1.Step.ObstaclesEntryR\tobstacles\x12%\n" +
-	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x1a<\n" +
+	"\x06failed\x18\x1b \x03(\v2\r.farm.v1.TaskR\x06failed\x12\x1e\n" +
+	"\n" +
+	"overwrites\x18( \x01(\tR\n" +
+	"overwrites\x12\x1a\n" +
+	"\brepaired\x18) \x01(\bR\brepaired\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"/\n" +

@@ -130,6 +130,7 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 // ReadNamespace returns one namespace of a backup, for [tasks.Namespace.Import]. It loads and checks
 // the whole backup in a temporary folder. The error is tasks.ErrNotFound if the namespace is missing.
 // The content has no timers and open requests, so ReadNamespace logs a warning that names those in the backup.
+// It also warns of a loop in the middle of a round.
 func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
@@ -148,6 +149,7 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 				s.Items(name, 0, func(key string, value []byte, _ uint64) { c.Items[key] = value })
 				remarkOnTimers(ctx, s, name)
 				remarkOnRequests(ctx, s, name)
+				remarkOnLoop(ctx, s, name)
 			}
 		})
 		return m.Close()
@@ -177,6 +179,19 @@ func remarkOnRequests(ctx context.Context, s *scheduler.State, name string) {
 	if list := kinds.RequestList(s.OpenRequests(name, func(*scheduler.TaskRecord) bool { return true })); list != "" {
 		warn(ctx, fmt.Sprintf("replies are not restored, and in the backup %s waits for %s", name, list))
 	}
+}
+
+// remarkOnLoop warns if the backup has met a loop in the middle of a round.
+func remarkOnLoop(ctx context.Context, s *scheduler.State, name string) {
+	_, loops := s.StepsIn(name)
+	if len(loops) == 0 {
+		return
+	}
+	storedRounds := map[string]int{}
+	if x := s.StepInfo(loops[0], nil); x.StoreEvery != 0 {
+		storedRounds[x.ID] = int(x.Done)
+	}
+	warn(ctx, remark.UnfinishedLoop(loops[0], storedRounds, "only a restore of the whole farm brings back the loop and its messages from this backup"))
 }
 
 func warn(ctx context.Context, text string) {

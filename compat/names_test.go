@@ -47,6 +47,9 @@ var needed = map[string][]string{
 	"the process of a worker keeps the rounds of a loop without encoding them": {
 		"namespace/live.Loaded.RunKeeping", "namespace/live.Loaded.EncodeDraft", "namespace/live.Loaded.HasDraft", "namespace/live.ErrDraft",
 	},
+	"a script can start again, and a loop can be repaired": {
+		"scheduler.InterruptStep", "scheduler.SkipMessage", "scheduler.StepDetails.Overwrites", "scheduler.StepDetails.Repaired",
+	},
 	"a restored farm can begin paused": {
 		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
 	},

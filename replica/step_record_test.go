@@ -96,7 +96,7 @@ func testLoop(x teller) {
 			x.must(x.Namespace("loop1").Set(x.ctx, "n", 0))
 		}
 	}
-	x.wantNotice(x.View("loop1"), task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds}, "has changed loop1 since")
+	x.wantNotice(x.View("loop1"), task, tasks.StepOptions{Rounds: 2, Watch: setBetweenRounds}, "n in loop1 by task")
 	waited, err := x.WaitLoop(x.ctx, "reset", nil)
 	x.must(err)
 	if len(waited.Warnings) != 1 {

@@ -84,6 +84,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		held.add(&readBundleRecord(b).Files)
 		return nil
 	})
+	each(marksPrefix, func(_ string, b []byte) error {
+		_, err := decodeMarks(b)
+		return err
+	})
 	s.retention.check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {

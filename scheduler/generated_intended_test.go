@@ -15,7 +15,7 @@ type intendedDifference struct {
 }
 
 // newFeatures has the actions and features that the last release lacks.
-var newFeatures = []string{"files of a round", "paused restore", "run rounds", "store now and then"}
+var newFeatures = []string{"files of a round", "interrupted step", "paused restore", "run rounds", "skip a message", "store now and then"}
 
 // intendedDifferences becomes empty with each release. Let each row match as little as possible.
 var intendedDifferences = []intendedDifference{
@@ -47,6 +47,19 @@ var intendedDifferences = []intendedDifference{
 			before, now := d.tasks()
 			isMessage := before != nil && now != nil && now.Origin() != ""
 			return d.aspect == limits && isMessage && now.Requirements() != nil && !bookedFor(before).Covers(bookedFor(now))
+		}},
+	{"the messages of a loop get its retries",
+		"loop, message, retries", func(d difference) bool {
+			before, now := d.tasks()
+			return d.aspect == limits && before != nil && now != nil && now.Origin() != "" && before.Retries == 0 && now.Retries > 0
+		}},
+	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
+		"loop, prepared namespaces, wait for days", func(d difference) bool {
+			isFinished := d.now == Succeeded.String() || d.now == Failed.String()
+			isSetup := d.aspect == taskState && d.before == "" && isFinished && !strings.Contains(d.name, "/")
+			isReset := d.aspect == answers && strings.Contains(d.newest.refusals, "back to their content")
+			isRepaired := d.aspect == answers && d.action == "undo a loop" && hasLoop(d.newest, func(x *StepDetails) bool { return x.Repaired })
+			return isReset || isRepaired || (isSetup && hasLoop(d.newest, func(*StepDetails) bool { return true }))
 		}},
 	{"a loop passes a wave that has lost all its tasks",
 		"loop, objects, request, relative deadline, wait for days", func(d difference) bool {
@@ -96,6 +109,14 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	return slices.ContainsFunc([]string{loop, cell[:max(strings.LastIndex(cell, "-"), 0)]}, func(id string) bool {
 		x := h.s.StepInfo(id, nil)
 		return x != nil && x.Undone
+	})
+}
+
+// hasLoop reports whether the farm remembers a loop that fulfils a condition.
+func hasLoop(h *history, fulfils func(*StepDetails) bool) bool {
+	return slices.ContainsFunc(slices.Concat(loopIDs, borrowedIDs), func(id string) bool {
+		x := h.s.StepDetails(id, nil)
+		return x != nil && x.Rounds > 0 && fulfils(x)
 	})
 }
 

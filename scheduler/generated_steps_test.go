@@ -28,6 +28,7 @@ var loopSubject = subject{
 		{"loop", 8, func(h *history) bool { return h.runLoop(h.loopID()) }},
 		{"stop a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: StopStep}) }},
 		{"remove a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: RemoveStep}) }},
+		{"skip a message", 1, (*history).skipMessage},
 		{"undo a loop", 2, func(h *history) bool { return h.undo(h.loopID()) }},
 	},
 }
@@ -81,6 +82,9 @@ func (h *history) runStep() bool {
 		if i < len(c.Group)-1 && h.happens("slow client", 2) {
 			h.using(h.nth(i), func() { h.reportAll() })
 		}
+	}
+	if h.uses("interrupted step", 6) && h.request(&ChangeStep{ID: id, Change: InterruptStep}) {
+		h.request(&Cancel{ID: id + "-0"})
 	}
 	if h.uses("sealed step", 3) {
 		h.request(&ChangeStep{ID: id, Change: SealStep})
@@ -154,6 +158,12 @@ func (h *history) runLoop(id string) bool {
 		}
 	}
 	return h.request(c)
+}
+
+// skipMessage lets a loop continue without its first failed task.
+func (h *history) skipMessage() bool {
+	x := h.s.StepDetails(h.loopID(), nil)
+	return x != nil && len(x.Failed) > 0 && h.request(&ChangeStep{ID: x.Failed[0].ID, Change: SkipMessage})
 }
 
 // undo takes a step back, and restores its namespaces.

@@ -382,6 +382,19 @@ const (
 	// keptFailures is the level from which a job keeps the records of its removed failures, and from
 	// which a replaced task is not parked. See job_failure.go.
 	keptFailures = 10
+
+	// restartedScripts is the level from which a loop marks its namespaces, and from which the command of
+	// an interrupted step runs its cancelled cells again. See steps_marks.go and steps_repeat.go.
+	restartedScripts = 10
+	// undoneRepairs is the level from which a repaired loop can be undone. See steps_repair.go.
+	undoneRepairs = 10
+	// lentRetries is the level from which the messages of a loop get its retries. See lendOptions.
+	lentRetries = 10
+	// correctedCells is the level from which the new code of a resumed loop also replaces a cell with a
+	// checkpoint. See continuesCheckpoint.
+	correctedCells = 10
+	// skippedMessages is the level from which a loop can continue without a failed message. See SkipMessage.
+	skippedMessages = 10
 )
 
 // RaiseLevel raises the feature level.

@@ -69,8 +69,9 @@ func (s *State) remarkOnUndoneReplies(t *TaskRecord) {
 	}
 	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
 	n := s.namespaces.get(t.Namespace)
-	if t.undoneStep(s.Level) != "" {
-		restored = s.namespaces.trailOf(n).newest().base
+	if id := t.undoneStep(s.Level); id != "" {
+		l := s.namespaces.trailOf(n)
+		restored = l.steps[l.entryToUndo(s.steps.find(id))].base
 	}
 	if n.Version-restored > HistoryVersions {
 		restored, inDoubt = n.Version-HistoryVersions, true

@@ -150,7 +150,7 @@ func (s *State) remarkOnContent(t *TaskRecord) {
 func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	if s.Level < reportedTimers || len(t.Body) == 0 {
 		s.endTies(n.Name, t)
-		s.clearNamespace(n)
+		s.clearNamespace(n, t)
 		s.remarkOnRemoval(t, n.Name)
 		return Result{Code: OK}
 	}
@@ -164,6 +164,6 @@ func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 	s.remarkOnEndedRequests(t, n.Name)
 	s.ties().clear(n.Name)                                                              // their live tasks are among its own messages
 	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
-	s.clearNamespace(n)
+	s.clearNamespace(n, t)
 	return Result{Code: OK}
 }

@@ -28,7 +28,8 @@ type retentionStore struct {
 	limits   retentionLimits
 	observer Observer // see State.Observe
 
-	live liveWork
+	live  liveWork
+	steps *stepStore // only read, see retention_setup.go
 
 	// The parts in which finished tasks and jobs hold data.
 	blobs       *blobStore
@@ -159,6 +160,12 @@ func (r *retentionStore) expireOldest(at moment) bool {
 		return false
 	}
 	if at.level >= RetentionByOutcome && r.shelveOldest(aged, at) {
+		return true
+	}
+	if until := r.keepsSetup(f.min(), at); until != 0 {
+		setup := shelved{*f.min(), until, setupShelf}
+		f.removeMin()
+		r.shelves.add(setup)
 		return true
 	}
 	if !r.dismiss(f.min(), aged, at) {

@@ -13,6 +13,7 @@ import (
 //	parked tasks            a failureShelf for each queue      the oldest of that queue go
 //	other tasks of jobs     the list, and then resultShelf     the oldest of these go
 //	jobs                    jobShelf                           the oldest jobs go
+//	setups of loops         the list, and then setupShelf      further ones expire as usual
 //	all other tasks         the list                           the oldest of the list go
 //
 // An entry of a shelf costs two records, and an entry of the list almost nothing. So the tasks of jobs begin in the list
@@ -223,6 +224,11 @@ func (r *retentionStore) expireShelved(most int, at moment) {
 
 // unshelve removes an entry of a shelf with its task or job. It returns false if the next call must remove the rest.
 func (r *retentionStore) unshelve(e shelved, at moment) bool {
+	if until := r.keepsSetup(&e.listed, at); until != 0 {
+		r.shelves.remove(e)
+		r.shelves.add(shelved{e.listed, until, setupShelf})
+		return true
+	}
 	if !r.dismiss(&e.listed, e.until <= at.now, at) {
 		return false
 	}

@@ -30,6 +30,7 @@ const (
 	keepShelf    = "k" // tasks with their own retention period, and their jobs if that period is the longer one
 	resultShelf  = "r" // tasks of jobs that have left the list of finished tasks
 	jobShelf     = "j" // jobs
+	setupShelf   = "s" // see retention_setup.go
 	failureShelf = "f" // parked tasks; the name of their queue follows, unless they are on the shared shelf
 )
 

@@ -309,6 +309,7 @@ func emptyState(rec Records) *State {
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
+	s.retention.steps = &s.steps
 	s.Level = FirstLevel
 	return s
 }

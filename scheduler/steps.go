@@ -24,6 +24,8 @@ import (
 //	steps_end.go     ChangeStep stops, undoes or removes a step
 //	steps_undo.go    an undo keeps the messages of senders that it does not restore
 //	steps_trail.go   namespaces keep their content from before the last steps
+//	steps_repair.go  an undo takes back the repairs of a loop too
+//	steps_marks.go   a loop marks its namespaces for a script that starts again
 //	steps_store.go   the records
 //
 // A step is open, and in memory, while it has live tasks or expects some. An event only changes
@@ -98,6 +100,10 @@ type stepProgress struct {
 	holds  bool // it holds the attachments of task
 	ending bool // its live and failed tasks are being removed
 	shared bool // it can have tasks of other tokens than by
+
+	interrupted bool   // the client of a plain step has cancelled its cells
+	repaired    bool   // the trails of a loop include a repair
+	continued   uint64 // counters.Order at the last command that has continued a loop
 
 	undone   bool
 	tookBack bool   // the undo has taken back more than failed cells, so the ID cannot run again

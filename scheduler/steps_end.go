@@ -20,6 +20,12 @@ const (
 	UndoStep
 	// RemoveStep forgets a loop that does not run, with its waiting and failed tasks.
 	RemoveStep
+	// InterruptStep tells that the client of a plain step is about to cancel its cells. The next
+	// OpenStep lets them run again. It needs the level restartedScripts.
+	InterruptStep
+	// SkipMessage lets a loop continue without a failed message, whose ID the command has. Unlike a
+	// removal, it cannot come from a selection of tasks. It needs the level skippedMessages.
+	SkipMessage
 )
 
 // ChangeStep changes a step. It needs feature level 9.
@@ -37,6 +43,9 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	if s.Level < recordedSteps {
 		return noSteps()
 	}
+	if c.Change == SkipMessage && s.Level >= skippedMessages {
+		return s.skipMessage(s.Task(c.ID))
+	}
 	x := s.steps.find(c.ID)
 	if r := s.stepChangeAllowed(c, x); r.Code != OK {
 		return r
@@ -45,6 +54,8 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	switch c.Change {
 	case SealStep:
 		x.seal()
+	case InterruptStep:
+		x.interrupted = !x.isLoop()
 	case StopStep:
 		x.stopping = true
 		if x.created == 0 && x.round > x.done && x.stretch.phase == closed { // the round still waits for its first cell
@@ -71,14 +82,15 @@ func (s *State) partsToRestore(x *stepRecord) []int {
 // stepChangeAllowed checks a command against its step, which can be nil.
 func (s *State) stepChangeAllowed(c *ChangeStep, x *stepRecord) Result {
 	needsLoop := c.Change == StopStep || c.Change == RemoveStep
+	isInterruption := c.Change == InterruptStep && s.Level >= restartedScripts
 	switch {
-	case c.Change < SealStep || c.Change > RemoveStep:
+	case c.Change < SealStep || (c.Change > RemoveStep && !isInterruption):
 		return refuse(Invalid, "unknown change of a step")
 	case needsLoop && (x == nil || !x.isLoop()):
 		return refuse(NotFound, "there is no loop %.200s", c.ID)
 	case x == nil:
 		return refuse(NotFound, "there is no step %.200s", c.ID)
-	case c.Change == SealStep || c.Change == StopStep:
+	case c.Change == SealStep || c.Change == StopStep || isInterruption:
 		return Result{Code: OK}
 	}
 	running := s.runningWhere(func(t *TaskRecord) bool { return s.steps.of(t) == x })
@@ -123,7 +135,7 @@ func (s *State) undoAllowed(x *stepRecord, position int, hasAside bool) Result {
 	if flags&partChanged == 0 || !n.Exists() {
 		return Result{Code: OK}
 	}
-	return s.namespaces.canUndo(n, x.serial)
+	return s.namespaces.canUndo(n, x, s.Level)
 }
 
 func (x *stepRecord) hasChangedPart() bool {
@@ -154,6 +166,9 @@ func (s *State) endTasksOf(x *stepRecord) {
 			continue
 		}
 		x.ending, x.failed, x.resumeFrom = false, 0, 0
+		if x.isLoop() {
+			s.steps.removeMarks(x)
+		}
 		if !x.undone {
 			s.releaseCode(x)
 			s.steps.remove(x)

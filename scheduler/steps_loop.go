@@ -171,10 +171,17 @@ func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
 	return c, r
 }
 
-// lendOptions gives a message of a loop the timeout and the resources of the cells, unless it has its own.
-func (x *stepRecord) lendOptions(t *TaskRecord) {
+// lendOptions gives a message of a loop the timeout, the retries and the resources of the cells, unless
+// it has its own.
+func (x *stepRecord) lendOptions(t *TaskRecord, level uint64) {
 	if t.Namespace == "" {
 		return
+	}
+	if level >= lentRetries && t.Retries == 0 && x.task.Retries > 0 {
+		t.Retries = x.task.Retries
+		if from := x.task.Options; t.Options.BackoffMax == 0 {
+			t.Options.Backoff, t.Options.BackoffMax = from.Backoff, from.BackoffMax
+		}
 	}
 	t.Timeout = cmp.Or(t.Timeout, x.task.Timeout)
 	t.Options.Requires = cmp.Or(t.Options.Requires, x.task.Options.Requires)

@@ -232,6 +232,11 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 		return refuse(Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", x.id)
 	case c.Rounds < x.round:
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
+	}
+	if r := s.variablesAllowRepeat(x); r.Code != OK {
+		return r
+	}
+	switch {
 	case x.agreed, x.hasSucceeded() && c.Rounds == x.rounds, x.needsRepair() && !c.Resume:
 		return Result{Code: Duplicate}
 	case s.Task(x.id) != nil: // it has come while the loop was closed
@@ -247,6 +252,10 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	s.namespaces.markResets(x)
 	x.stretch.setInterval(c.StoreEvery, isStill)
 	x.rounds, x.stopping = c.Rounds, false
+	if s.Level >= restartedScripts {
+		s.Order++
+		x.continued = s.Order
+	}
 	if isStill {
 		x.refusal, x.refused = "", false
 		s.setStepTask(x, task)
@@ -312,6 +321,9 @@ func (s *State) coversStep(t *Token, id string) Result {
 // can have messages beyond its patterns: a colleague's cell or a deployed method can send them.
 // The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
 func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
+	if c.Change == SkipMessage && s.Level >= skippedMessages {
+		return s.coversSkip(t, s.Task(c.ID))
+	}
 	x := s.steps.find(c.ID)
 	endsTasks := c.Change == UndoStep || c.Change == RemoveStep
 	if x == nil || !endsTasks || !t.seesStep(x) {
@@ -326,6 +338,14 @@ func (s *State) coversChangeStep(t *Token, c *ChangeStep) Result {
 		return t.outside("all unfinished and failed tasks of step", c.ID)
 	}
 	return s.coversStep(t, c.ID)
+}
+
+// coversSkip checks that a token with patterns applies to a message, which can be nil, and to its loop.
+func (s *State) coversSkip(t *Token, message *TaskRecord) Result {
+	if message.link() == nil {
+		return Result{Code: OK} // the command finds no message
+	}
+	return firstRefusal(t.CoversTask(message), s.coversStep(t, message.link().id))
 }
 
 // maxCheckedFailures limits the records that coversOpenTasks reads.

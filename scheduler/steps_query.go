@@ -1,6 +1,9 @@
 package scheduler
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // StepInfo describes a step. The caller must not change its lists.
 type StepInfo struct {
@@ -19,7 +22,7 @@ type StepInfo struct {
 	Stopping, Agreed bool
 	Failures         uint64 // failed and cancelled tasks
 	Refusal          string // the reason why its next cell cannot be created, or empty
-	Blocked          string // describes a wait in farm.Wait that keeps messages withheld, or is empty
+	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
 	StretchInfo
 }
 
@@ -30,9 +33,12 @@ type StepDetails struct {
 	Succeeded []int         // the cell of a plain step has succeeded
 	Overtaken []int         // a message has succeeded before the cell
 	Changed   []int         // an undo must restore the namespace
-	Reset     []int         // it was set, restored or removed after the step had changed it
+	Reset     []int         // it was set, restored or removed after the step had changed it; in a loop, see Overwrites
 	Obstacles []string      // by position: the reason against an undo, or empty
 	Failed    []*TaskRecord // the first failed and cancelled tasks; at most one of a plain step
+
+	Overwrites string // names the variables of a loop that other work has changed, or is empty
+	Repaired   bool   // an undo of the loop takes back its repairs too
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -51,7 +57,8 @@ func (s *State) describeStep(x *stepRecord) *StepInfo {
 	return &StepInfo{ID: x.id, Group: x.group, Task: x.task, Began: x.began, Active: x.active,
 		Cells: x.cells, Messages: x.live - x.cells, Undone: x.isUndoneForGood(), Removed: x.removed, Kept: x.kept,
 		State: s.loopState(x), Rounds: x.rounds, Done: x.done, Stopping: x.stopping, Agreed: x.agreed,
-		Failures: x.failed, Refusal: x.refusal, Blocked: s.describeWaveBlock(x), StretchInfo: x.describeStretches()}
+		Failures: x.failed, Refusal: x.refusal, Blocked: cmp.Or(s.describeWaveBlock(x), s.describeStandstill(x)),
+		StretchInfo: x.describeStretches()}
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
@@ -93,10 +100,9 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 	for i, name := range x.group {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
-		if s.namespaces.wasReset(x, i) {
-			v.Reset = append(v.Reset, i)
-		}
 	}
+	v.Reset, v.Overwrites = s.describeOverwrites(x)
+	v.Repaired = x.repaired
 	if x.failed > 0 {
 		v.Failed = s.failedInStep(x, 0, maxListedFailures)
 	} else if !x.isLoop() {

@@ -25,7 +25,11 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 	}
 	x.sealed, x.undone = false, false
 	for position := first; position < len(names); position++ {
+		s.removeInterruptedCell(x, position)
 		s.expectAgain(x, position, c.Resume)
+	}
+	if x.cells == 0 && len(names) == len(x.group) { // otherwise a cancelled cell can be left
+		x.interrupted = false
 	}
 	if c.Task != nil {
 		s.setStepTask(x, c.Task)
@@ -85,6 +89,21 @@ func (s *State) groupAllowed(x *stepRecord, names []string) Result {
 // isVacant reports whether nothing of a plain step refers to a position.
 func (s *State) isVacant(x *stepRecord, position int) bool {
 	return x.live == 0 && x.parts[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+}
+
+// removeInterruptedCell frees the ID of a cell that the step's own client has cancelled, so that a
+// script gets past its setup after Ctrl-C. A cell with a checkpoint waits for a resumption, which keeps it.
+func (s *State) removeInterruptedCell(x *stepRecord, position int) {
+	if !x.interrupted {
+		return
+	}
+	t := s.Task(x.cellID(0, position))
+	if t == nil || t.State != Cancelled || s.HasCheckpoint(t.ID) {
+		return
+	}
+	if removal := (&RemoveTask{ID: t.ID}); s.permitsWork(s.access.actor, removal).Code == OK {
+		s.discard(removal)
+	}
 }
 
 // expectAgain records whether the client of a repeated step will submit the cell for a position.

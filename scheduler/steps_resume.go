@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -41,7 +42,7 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	case t.isCell() && !x.isLoop(): // the client replaces it
 	case s.isSpoilt(t):
 		s.repairSpoilt(t)
-	case t.isCell() && !s.HasCheckpoint(t.ID):
+	case t.isCell() && !s.continuesCheckpoint(x, t):
 		cell, r := s.cellOf(x, int(t.link().sender))
 		if r.Code != OK {
 			x.refusal, x.refused = r.Detail, true
@@ -60,10 +61,36 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	}
 }
 
+// continuesCheckpoint reports whether the failed cell of a loop runs again with its checkpoint. Such a
+// cell keeps its body. So corrected code or other arguments need a new cell, which starts from the beginning.
+func (s *State) continuesCheckpoint(x *stepRecord, t *TaskRecord) bool {
+	return s.HasCheckpoint(t.ID) && (s.Level < correctedCells || bytes.Equal(t.ReadBody(), x.task.Body))
+}
+
 // isReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
 // It must never run, so a step that waited for its retry could never continue.
 func (s *State) isReplyToRemoved(t *TaskRecord) bool {
 	return t.Source() == source.Reply && !s.ties().holds(t)
+}
+
+// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
+func (s *State) skipMessage(t *TaskRecord) Result {
+	switch {
+	case t == nil || !t.stallsLoop() || t.isCell():
+		return refuse(NotFound, "no loop waits for such a message")
+	case s.retention.keptForReply(t):
+		return neededByReply(t)
+	}
+	return s.discardFailed(t)
+}
+
+// neededByLoop refuses the removal of a failed task for which a loop waits.
+func (s *State) neededByLoop(t *TaskRecord) Result {
+	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
+	if s.Level < skippedMessages || t.isCell() {
+		return refuse(Conflict, text, t.link().id, t.ID)
+	}
+	return refuse(Conflict, text+`; to lose this message for good and continue, remove it by its ID with --force`, t.link().id, t.ID)
 }
 
 // uncountFailure lets a loop continue without a finished task that is being removed.

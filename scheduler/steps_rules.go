@@ -57,7 +57,7 @@ func (*State) changeStepInPause(c *ChangeStep) pauseRule {
 	if c.Change == UndoStep { // its client could not restore the namespaces
 		return refusedInPause
 	}
-	if c.Change == RemoveStep {
+	if c.Change == RemoveStep || c.Change == SkipMessage {
 		return removesInPause
 	}
 	return acceptedInPause

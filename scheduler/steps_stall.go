@@ -1,6 +1,9 @@
 package scheduler
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // A loop can stand still without a failure, and its user would see only a round that never ends.
 // Clients ask several times a second, so these queries look at the group and not at all live tasks.
@@ -24,6 +27,34 @@ func (s *State) describeWaveBlock(x *stepRecord) string {
 	}
 	return fmt.Sprintf("task %s waits in farm.Wait, and the later messages of the round wait for it; "+
 		"if it needs them, cancel the waiting tasks, and move their work into the receiver", blocked[0].ID)
+}
+
+// describeStandstill returns a text if a round has no task in a line, and no event or time will give
+// it one, and otherwise "". It knows no cause, so it also finds a rule that has missed a case.
+func (s *State) describeStandstill(x *stepRecord) string {
+	isInRound := x.isLoop() && x.round > x.done && !x.ending && !x.undone
+	hasOtherReason := x.needsRepair() || x.refusal != "" || s.pause.on
+	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending
+	if !isInRound || hasOtherReason || willAdvance {
+		return ""
+	}
+	waiting := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x })
+	if len(waiting) == 0 {
+		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.round, x.id)
+	}
+	if slices.ContainsFunc(waiting, s.awaitsWorkOutsideStep) {
+		return ""
+	}
+	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
+		x.round, waiting[0].ID)
+}
+
+// awaitsWorkOutsideStep reports whether a task depends on a live task outside its step, whose end can let it start.
+func (s *State) awaitsWorkOutsideStep(t *TaskRecord) bool {
+	return slices.ContainsFunc(t.Options.After, func(id string) bool {
+		other := s.tasks[id]
+		return other != nil && s.steps.of(other) != s.steps.of(t)
+	})
 }
 
 // LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"farm/internal/wire"
@@ -252,10 +253,27 @@ func (l *stepStore) expire(now int64) {
 			keys = append(keys, key)
 			return true
 		})
-		for _, key := range keys {
-			l.rec.Delete(stepGroupPrefix + l.removeClosed(key))
-		}
+		l.forgetClosed(keys)
 		l.storeTotals()
+	}
+}
+
+// maxUnmarked is the number of namespaces after which an entry forgets no further loop with marks.
+const maxUnmarked = 1000
+
+// forgetClosed removes the closed steps with some expiry keys, or the first of them.
+func (l *stepStore) forgetClosed(expiryKeys []string) {
+	unmarked := 0
+	for _, key := range expiryKeys {
+		class, at, id := splitStepExpiry(key)
+		if unmarked >= maxUnmarked {
+			l.closed[class].next = at
+			return
+		}
+		if class == loopClass {
+			unmarked += l.removeMarks(l.find(id))
+		}
+		l.rec.Delete(stepGroupPrefix + l.removeClosed(key))
 	}
 }
 
@@ -344,12 +362,17 @@ func (x *stepRecord) record() []byte {
 // releases can read the record of a step that uses nothing new.
 const (
 	tagStretch = 10
+	tagRestart = 20
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
 func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.stretch.isUsed() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagStretch), x.stretch.append(nil))
+	}
+	if x.continued != 0 || x.interrupted || x.repaired {
+		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.continued), x.interrupted), x.repaired)
+		b = wire.AppendBytes(wire.AppendUint(b, tagRestart), value)
 	}
 	return b
 }
@@ -359,10 +382,29 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStretch:
 		x.stretch.read(value)
+	case tagRestart:
+		x.continued, x.interrupted, x.repaired = value.Uint(), value.Bool(), value.Bool()
 	default:
 		return wire.ErrCorrupt
 	}
 	return value.Done()
+}
+
+// readStepHead reads the texts and the times with which a record begins after its format.
+func readStepHead(r *wire.Reader) *stepRecord {
+	x := &stepRecord{id: r.String()}
+	x.by, x.refusal, x.undoneBy = r.String(), r.String(), r.String()
+	x.began, x.active, x.wake = r.Int(), r.Int(), r.Int()
+	return x
+}
+
+// expiryOf returns the time at which the farm forgets a step, without reading its group. An open
+// step never expires.
+func (l *stepStore) expiryOf(id string) int64 {
+	if b := l.rec.Get(closedStepPrefix + id); b != nil {
+		return readStepHead(wire.NewReader(b[1:])).wake
+	}
+	return math.MaxInt64
 }
 
 // decode reads the result of record, and the record of that step's group.
@@ -371,9 +413,7 @@ func (l *stepStore) decode(b []byte) (x *stepRecord, err error) {
 	if v := r.Byte(); v != recordVersion {
 		return nil, &VersionError{"step record", v, recordVersion}
 	}
-	x = &stepRecord{id: r.String()}
-	x.by, x.refusal, x.undoneBy = r.String(), r.String(), r.String()
-	x.began, x.active, x.wake = r.Int(), r.Int(), r.Int()
+	x = readStepHead(r)
 	for _, n := range x.numbers() {
 		*n = r.Uint()
 	}

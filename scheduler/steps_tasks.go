@@ -130,12 +130,13 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		s.steps.reopen(x, s.Clock)
 		x.sealed = false
 		t.options().step = x.newLink(0, uint64(x.positions[t.Namespace]), s.Order+1)
+		s.markForCell(x, x.positions[t.Namespace])
 	case parent.link() != nil && t.Origin() != "":
 		x := s.steps.of(parent)
 		t.Options.step = x.linkFrom(parent, s.Order+1)
 		s.recordSending(t, parent.Namespace, !x.canRestore(parent))
 		if x.isLoop() {
-			x.lendOptions(t)
+			x.lendOptions(t, s.Level)
 			x.followMessage(t)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
@@ -177,7 +178,7 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 	s.recordSending(reply, request.Namespace, s.senderStays(x, request)) // the asking object wants it
 	s.steps.count(reply, 1)
 	if x.isLoop() {
-		s.changeDemand(reply, func() { x.lendOptions(reply) })
+		s.changeDemand(reply, func() { x.lendOptions(reply, s.Level) })
 	}
 	s.touch(reply)
 }

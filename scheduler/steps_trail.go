@@ -15,6 +15,7 @@ import (
 //
 // Any other change empties the trail, because an undo would lose that work. A set, restore or
 // removal even deletes the trail's record, by which a repeated step knows that its effect is gone.
+// The repair of a loop is the exception, see steps_repair.go.
 const (
 	trailPrefix = "Sn/" // + namespace: the trail
 	savedPrefix = "Su/" // + namespace, "/", serial: the saved items by key, in the format of undo
@@ -44,10 +45,11 @@ type trail struct {
 }
 
 type trailStep struct {
-	serial   uint64
+	serial   uint64 // for a repair outside all steps, the Order of its task
 	base     uint64 // version before the step
 	inChunks uint64 // bytes of its saved values in chunks
 	complete bool   // false: the items were too large, and none are saved
+	isRepair bool
 }
 
 // newest returns the last step of the trail, or the zero value.
@@ -71,6 +73,11 @@ func decodeTrail(b []byte) (*trail, error) {
 	for range r.Count() {
 		l.steps = append(l.steps, trailStep{serial: r.Uint(), base: r.Uint(), inChunks: r.Uint(), complete: r.Bool()})
 	}
+	if len(r.Rest()) > 0 {
+		for i := range l.steps {
+			l.steps[i].isRepair = r.Bool()
+		}
+	}
 	return l, r.Done()
 }
 
@@ -80,6 +87,11 @@ func (d *namespaceStore) putTrail(n *NamespaceRecord, l *trail) {
 	for _, x := range l.steps {
 		b = wire.AppendUint(wire.AppendUint(b, x.serial), x.base)
 		b = wire.AppendBool(wire.AppendUint(b, x.inChunks), x.complete)
+	}
+	if slices.ContainsFunc(l.steps, func(x trailStep) bool { return x.isRepair }) {
+		for _, x := range l.steps {
+			b = wire.AppendBool(b, x.isRepair)
+		}
 	}
 	d.rec.Put(trailPrefix+n.Name, b)
 	n.hasTrail = true
@@ -137,14 +149,15 @@ func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	if (x == nil && !n.hasTrail) || t.undoneStep(s.Level) != "" {
 		return
 	}
-	if t.Kind != Run {
-		d.removeTrail(n)
-		return
-	}
 	l := d.trailOf(n)
-	isLook := len(l.steps) > 0 && d.onlyImports(n, c)
+	isLook := t.Kind == Run && len(l.steps) > 0 && d.onlyImports(n, c)
 	switch {
-	case isLook, x != nil && s.extendTrail(l, n, x):
+	case !isLook && x == nil && s.countsAsRepair(l, t):
+		s.addRepair(l, n, t)
+		d.saveItems(l, n, c)
+	case t.Kind != Run:
+		d.removeTrail(n)
+	case isLook, x != nil && s.extendTrail(l, n, x, t):
 		d.saveItems(l, n, c)
 	case len(l.steps) > 0:
 		d.cutTrail(l, 0, len(l.steps))
@@ -179,7 +192,7 @@ func (d *namespaceStore) onlyImports(n *NamespaceRecord, c *Delta) bool {
 
 // extendTrail records that a step changes a namespace. It reports whether the step is the newest on
 // the trail, which it cannot become again after other work.
-func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
+func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord, t *TaskRecord) bool {
 	position, inGroup := x.positions[n.Name]
 	if !inGroup {
 		return false
@@ -188,6 +201,7 @@ func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
 		if !n.hasTrail || l.since > x.lastChange {
 			x.parts[position] |= partReset
 		}
+		s.namespaces.joinRepairs(l, n, x)
 		return l.newest().serial == x.serial
 	}
 	x.parts[position] |= partChanged
@@ -195,24 +209,49 @@ func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord) bool {
 	if !n.hasTrail {
 		l.since = s.Order
 	}
-	l.steps = append(l.steps, trailStep{serial: x.serial, base: n.Version, complete: true})
+	isRepair := !x.isLoop() && s.countsAsRepair(l, t)
+	l.steps = append(l.steps, trailStep{serial: x.serial, base: n.Version, complete: true, isRepair: isRepair})
 	return true
 }
 
 // saveItems saves those items of a delta that the newest step has not changed yet, and stores the trail.
 func (d *namespaceStore) saveItems(l *trail, n *NamespaceRecord, c *Delta) {
+	if !l.newest().complete {
+		return
+	}
+	saved := d.savedItems(l, len(l.steps)-1)
+	if added := d.unsavedItems(n, c, saved); len(added) > 0 {
+		d.addSaved(l, n, saved, added)
+	}
+}
+
+// savedItems returns the items of an entry, sorted by key.
+func (d *namespaceStore) savedItems(l *trail, at int) []Item {
+	if b := d.rec.Get(l.savedKey(l.steps[at].serial)); b != nil {
+		return mustUndo(b).previous
+	}
+	return nil
+}
+
+// contentBefore returns the items that the entries from an index on have changed, as they were before.
+func (d *namespaceStore) contentBefore(l *trail, from int) map[string]Item {
+	items := map[string]Item{}
+	for at := len(l.steps) - 1; at >= from; at-- {
+		for _, it := range d.savedItems(l, at) {
+			items[it.Key] = it
+		}
+	}
+	return items
+}
+
+func hasItem(sorted []Item, key string) bool {
+	_, found := slices.BinarySearchFunc(sorted, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
+	return found
+}
+
+// addSaved adds items to the saved ones of the newest step, and stores the trail.
+func (d *namespaceStore) addSaved(l *trail, n *NamespaceRecord, saved, added []Item) {
 	step := l.newest()
-	if !step.complete {
-		return
-	}
-	var saved []Item
-	if b := d.rec.Get(l.savedKey(step.serial)); b != nil {
-		saved = mustUndo(b).previous
-	}
-	added := d.unsavedItems(n, c, saved)
-	if len(added) == 0 {
-		return
-	}
 	u := &undo{complete: step.base > 0 && !d.skipsUndo}
 	all := Delta{Put: slices.Concat(saved, added)}
 	all.Sort()
@@ -253,7 +292,7 @@ func (d *namespaceStore) resavedBytes(n *NamespaceRecord, c *Delta) uint64 {
 // unsavedItems returns the present state of the items that a delta changes and a sorted list lacks.
 func (d *namespaceStore) unsavedItems(n *NamespaceRecord, c *Delta, saved []Item) (list []Item) {
 	add := func(key string) {
-		if _, found := slices.BinarySearchFunc(saved, key, func(it Item, key string) int { return strings.Compare(it.Key, key) }); found {
+		if hasItem(saved, key) {
 			return
 		}
 		it, _, there := d.item(n.Name, key)
@@ -280,17 +319,30 @@ func (l *trail) isTooLong() bool {
 }
 
 // canUndo checks that an existing namespace can return to its content before a step.
-func (d *namespaceStore) canUndo(n *NamespaceRecord, serial uint64) Result {
-	switch step := d.trailOf(n).newest(); {
-	case step.serial != serial:
-		return refuse(Conflict, "the later work of task %s would be lost: farm undoes at most the last %d steps, the newest first, and none before other work",
-			d.undoOf(n.Name, n.Version).task, maxTrailSteps)
+func (d *namespaceStore) canUndo(n *NamespaceRecord, x *stepRecord, level uint64) Result {
+	l := d.trailOf(n)
+	at := l.entryToUndo(x)
+	if at < 0 {
+		return d.refuseLossOfWork(n, x, level)
+	}
+	switch step := l.steps[at]; {
 	case step.base == 0:
 		return refuse(Conflict, "it has no version from before the step, which has created it")
 	case !step.complete:
 		return refuse(Conflict, "the step has overwritten more data than the history keeps")
 	}
 	return Result{Code: OK}
+}
+
+// refuseLossOfWork names the newest task of a namespace, unless that is one of the loop's own.
+func (d *namespaceStore) refuseLossOfWork(n *NamespaceRecord, x *stepRecord, level uint64) Result {
+	newest := d.undoOf(n.Name, n.Version).task
+	if level >= undoneRepairs && x.isLoop() && strings.HasPrefix(newest, x.id+"/") {
+		return refuse(Conflict, "other work has changed it between the tasks of the loop, and would be lost: "+
+			"only the cells and sets that repair a failed loop are undone with it")
+	}
+	return refuse(Conflict, "the later work of task %s would be lost: farm undoes at most the last %d steps, the newest first, and none before other work",
+		newest, maxTrailSteps)
 }
 
 // planChange is namespaceStore.plan, also for a task that undoes a step.
@@ -306,14 +358,11 @@ func (s *State) planChange(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
 	case !n.Exists():
 		return Delta{}, refuse(NotFound, "there is no namespace %s", n.Name)
 	}
-	if r := d.canUndo(n, x.serial); r.Code != OK {
+	if r := d.canUndo(n, x, s.Level); r.Code != OK {
 		return Delta{}, r
 	}
-	wanted := map[string]Item{}
-	for _, it := range mustUndo(d.rec.Get(d.trailOf(n).savedKey(x.serial))).previous {
-		wanted[it.Key] = it
-	}
-	return d.difference(n, wanted), Result{Code: OK}
+	l := d.trailOf(n)
+	return d.difference(n, d.contentBefore(l, l.entryToUndo(x))), Result{Code: OK}
 }
 
 // finishUndo takes a step off the trail if the task has just undone it.
@@ -322,10 +371,9 @@ func (s *State) finishUndo(n *NamespaceRecord, t *TaskRecord) {
 	if id == "" {
 		return
 	}
-	l := s.namespaces.trailOf(n)
-	s.namespaces.cutTrail(l, len(l.steps)-1, len(l.steps))
+	l, x := s.namespaces.trailOf(n), s.steps.find(id)
+	s.namespaces.cutTrail(l, l.entryToUndo(x), len(l.steps))
 	s.namespaces.putTrail(n, l)
-	x := s.steps.find(id)
 	s.steps.reopen(x, s.Clock)
 	x.sealed = false
 	x.parts[x.positions[n.Name]] &^= partChanged

@@ -42,6 +42,7 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	if c.Empty() {
 		return
 	}
+	s.followLoops(n, t, c) // first, because followChange marks the namespace as changed by the step
 	s.followChange(n, t, c)
 	s.namespaces.apply(n, t.ID, c, s.Clock)
 	s.blocked.markChanged(n.Name)
@@ -49,8 +50,9 @@ func (s *State) change(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 
 // clearNamespace removes the items and the history of a namespace. The namespace itself is
 // removed when its last task ends.
-func (s *State) clearNamespace(n *NamespaceRecord) {
+func (s *State) clearNamespace(n *NamespaceRecord, by *TaskRecord) {
 	if n.Exists() {
+		s.followLoopsOnRemoval(n, by)
 		s.blocked.markChanged(n.Name)
 	}
 	removed := Effect{Kind: NamespaceRemoved, Namespace: n.Name}

@@ -70,7 +70,7 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	for n.running > 0 { // they build on the holder's copy
 		s.revoke(n.tasks[n.running-1])
 	}
-	s.clearNamespace(n)
+	s.clearNamespace(n, t)
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
 	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
 	slices.SortFunc(own, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })

@@ -265,10 +265,15 @@ func (s *State) discard(c *RemoveTask) Result {
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
 	case t.stallsLoop() && !s.isReplyToRemoved(t):
-		return refuse(Conflict, `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`, t.link().id, t.ID)
+		return s.neededByLoop(t)
 	case s.awaitsFold(t):
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
+	return s.discardFailed(t)
+}
+
+// discardFailed removes a finished task that has passed the checks.
+func (s *State) discardFailed(t *TaskRecord) Result {
 	if s.jobKeeps(t) {
 		s.dismissFailure(t)
 		return Result{Code: OK, Order: t.Order}

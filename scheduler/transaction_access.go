@@ -200,7 +200,7 @@ func (s *State) dropInCommit(t *TaskRecord, name string) {
 	if n == nil || !n.Exists() {
 		return
 	}
-	s.clearNamespace(n)
+	s.clearNamespace(n, t)
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
 	s.removeIfUnused(n)
 	s.access.auditDrop(t, name, s.moment())

@@ -72,7 +72,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	files                               show the bytes of files, and the spares
 //	reload                              load the state again from its records
 //
-// transcript_objects_test.go has the commands for deployments and methods.
+// transcript_objects_test.go has the commands for deployments and methods, and transcript_steps_test.go for loops.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -238,6 +238,8 @@ func (p *player) do() (out []string) {
 		return p.speculation()
 	case "versions":
 		return p.versions()
+	case "rounds":
+		return p.showRounds()
 	case "explain":
 		return p.explain()
 	case "reload":
@@ -259,6 +261,9 @@ func (p *player) command() Command {
 		name = f.words[1]
 	}
 	if c := p.objectCommand(name); c != nil {
+		return c
+	}
+	if c := p.loopCommand(name); c != nil {
 		return c
 	}
 	inc := uint64(1)

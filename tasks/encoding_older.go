@@ -94,7 +94,7 @@ func (n *Namespace) createLike(ctx context.Context, key, example string) (create
 	_, err = n.read(ctx, n.getCall(key))
 	switch {
 	case errors.Is(err, ErrNotFound):
-		return true, n.SetJSON(ctx, key, json.RawMessage(example))
+		return true, n.WithID("").SetJSON(ctx, key, json.RawMessage(example))
 	case errors.Is(err, ErrLimit): // the variable exists, but is too large to read
 		return false, nil
 	}

@@ -52,7 +52,7 @@ var (
 var (
 	// ErrStopped is returned if a job has reached the limit of Map.StopAfter. The error also matches ErrCancelled.
 	ErrStopped = record.ErrStopped
-	// ErrDetached lets a map end without cancelling its job. Make it the cause of the map's context, with
+	// ErrDetached lets a map end without cancelling its job, and a step without stopping its loop. Make it the cause of the map's context, with
 	// context.WithCancelCause, for example when the program gets SIGTERM.
 	ErrDetached = record.ErrDetached
 )

@@ -28,7 +28,8 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled cells and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Warnings name the namespaces that were set, restored or removed after the loop had changed them.
+	// Warnings name the variables of the loop that other work has overwritten. Below feature level 10, they name the
+	// namespaces that were set, restored or removed.
 	Warnings []string
 	// FailedRound is the round in which a failed loop has failed, and otherwise 0. With StoreEvery
 	// it can be far beyond Done, because the failure drops the rounds since the last store.
@@ -133,7 +134,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 			return x, err
 		}
 		if State(now.State) == Running { // the answer has no details
-			now.Namespaces, now.Replaced = x.Namespaces, x.Replaced
+			now.Namespaces, now.Replaced, now.Overwrites = x.Namespaces, x.Replaced, x.Overwrites
 		}
 		x = now
 	}
@@ -166,7 +167,13 @@ func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeSte
 
 // loop is View.Step with rounds.
 func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
-	t.ID = cmp.Or(t.ID, NewID())
+	var shown []string
+	var err error
+	if t.ID == "" {
+		t.ID = NewID()
+	} else if shown, err = v.c.warnOfOverwrites(ctx, t.ID); err != nil {
+		return nil, err
+	}
 	x, err := v.openLoop(ctx, t, o)
 	if err != nil {
 		return nil, err
@@ -175,11 +182,11 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if !o.Detach {
 		x, err = v.c.awaitLoop(ctx, x, o.Watch)
 	}
-	if err != nil && ctx.Err() != nil && o.Cancel {
+	if err != nil && o.stopsLoop(ctx) {
 		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
 	}
 	report.Loop = newLoop(x)
-	report.Notices = append(report.Notices, report.Loop.Warnings...)
+	report.Notices = append(report.Notices, without(report.Loop.Warnings, shown)...)
 	if err != nil {
 		return report, err
 	}
@@ -213,7 +220,7 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 	q := &api.OpenStep{Id: t.ID, Namespaces: v.names, Resume: o.Resume != nil, Rounds: uint64(o.Rounds), Details: true}
 	q.StoreEvery = int64(o.StoreEvery)
 	x, err := v.c.openWithTask(ctx, q, t)
-	if err != nil && ctx.Err() != nil && o.Cancel { // the farm may have the loop
+	if err != nil && o.stopsLoop(ctx) { // the farm may have the loop
 		v.c.interruptLoop(ctx, t.ID, nil)
 	}
 	switch {
@@ -251,6 +258,12 @@ func loopNotices(x *api.Step) (list []string) {
 		list = append(list, fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done))
 	}
 	return list
+}
+
+// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client
+// that is only told to end.
+func (o *StepOptions) stopsLoop(ctx context.Context) bool {
+	return o.Cancel && ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
 }
 
 // interruptLoop stops a loop after the end of ctx, and waits briefly for its round. It returns the

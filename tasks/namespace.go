@@ -32,6 +32,7 @@ type Namespace struct {
 	c        *Client
 	name     string
 	stale    bool
+	id       string    // see WithID
 	snapshot *snapshot // if set, it has the variables to read
 }
 
@@ -140,9 +141,11 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	x.fill(q)
 	q.Namespace, q.Key = n.name, key
 	if q.Id == "" {
-		q.Id = NewID()
+		if err := n.nameChange(ctx, q, x.data); err != nil {
+			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+		}
 	}
-	return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
+	return n.explainConflict(n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}}))
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in
@@ -234,12 +237,13 @@ func (n *Namespace) Restore(ctx context.Context, version uint64) error {
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
-// and running tasks have no effect on the copy. Errors include ErrConflict if the new name exists,
+// and running tasks have no effect on the copy, so it logs a warning if a loop is in the middle of a round. Errors include ErrConflict if the new name exists,
 // ErrNotFound and ErrLimit.
 func (n *Namespace) Fork(ctx context.Context, to string) error {
 	if err := n.check(); err != nil {
 		return err
 	}
+	n.warnOfUnfinishedLoop(ctx)
 	target := &Namespace{c: n.c, name: to}
 	return target.write(ctx, "fork "+n.name+" to", &api.Call{Op: &api.Call_Fork{Fork: &api.ForkNamespace{Id: NewID(), Namespace: to, From: n.name}}})
 }
@@ -253,8 +257,9 @@ type Contents struct {
 
 // Export returns the whole content of the namespace. Errors include ErrLimit if the small values
 // are too many for one answer, and ErrConflict if the namespace kept changing.
-// The content has no timers, so Export logs a warning that names them.
+// The content has no timers, so Export logs a warning that names them. It also warns of a loop in the middle of a round.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
+	n.warnOfUnfinishedLoop(ctx)
 	c, err := n.readContents(ctx, func(string) bool { return true })
 	if err == nil {
 		n.remarkOnExport(ctx)

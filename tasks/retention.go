@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -37,6 +38,8 @@ func newRetention(r *api.Retention) *Retention {
 // with the same ID then runs the task again. Purge needs feature level 5.
 //
 // Errors include ErrConflict if the task has not ended, or if its job or a task that depends on it still needs it.
+//
+// From feature level 10, Purge also removes a failed message for which a loop waits. The loop then continues without it.
 func (c *Client) Purge(ctx context.Context, id string) error {
 	if err := c.conn.Require(ctx, feature.Purge); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
@@ -47,6 +50,9 @@ func (c *Client) Purge(ctx context.Context, id string) error {
 		result = err
 		return true
 	})
+	if errors.Is(result, ErrConflict) {
+		result = c.skipMessage(ctx, id, result)
+	}
 	if result == nil {
 		c.remarkOnRemoved(ctx, before)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -158,6 +159,9 @@ var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm
 // eachValue is View.each for a function that reads the variable key. All values belong to one moment.
 // If that is impossible, the error is errKeptChanging.
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
+	var question sync.WaitGroup // beside the read, so that it adds no round trip
+	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
+	defer question.Wait()
 	for try := range snapshotTries {
 		s := newSnapshot(v.c, v.stale && try == 0) // only the leader runs tasks at a pinned index
 		s.pin = try > 0

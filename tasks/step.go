@@ -17,7 +17,7 @@ type StepOptions struct {
 	// task existed before, its state.
 	Detach bool
 	// Cancel cancels the unfinished tasks when the context ends, and takes a few seconds to learn their outcomes. Messages
-	// that are on their way continue.
+	// that are on their way continue. From feature level 10, the same call with the same ID runs the cancelled tasks again.
 	Cancel bool
 	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
 	// and a task that has failed or was cancelled there runs again. With WithMessages, all failed messages run again too.
@@ -32,7 +32,9 @@ type StepOptions struct {
 	Progress func(ended, total, messages, failed int)
 	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends. A round includes its messages.
 	// The same call finds the loop again, and continues it after a stop. After a failure it needs Resume, with any view, and
-	// can then bring other code and options. Cancel stops the loop after its round. Result receives the tasks of the last
+	// can then bring other code and options. Cancel stops the loop after its round, unless the cause of the context is
+	// ErrDetached. If other work has overwritten the loop's variables, Step logs a warning first; if that work has reset
+	// all of them, the error is ErrConflict. Result receives the tasks of the last
 	// round, or the failed ones. A loop has no Prepare, and needs feature level 9.
 	Rounds int
 	// StoreEvery lets a loop store its variables only after this time, and at its end, instead of
@@ -65,6 +67,7 @@ type StepReport struct {
 // The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
 // *NamespaceError for each failed message.
 func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
+	t = v.named(t)
 	if err := v.checkStep(ctx, &t, &o); err != nil {
 		return nil, err
 	}

@@ -170,6 +170,10 @@ func (s *step) takeIDs(x *api.Step) {
 
 // stepWarnings returns a warning if the effect of a repeated step may be gone.
 func stepWarnings(x *api.Step) (list []string) {
+	if x.Overwrites != "" {
+		return []string{fmt.Sprintf("warning: other work has overwritten variables of loop %s, so its result can be wrong: %s; "+
+			"to start over, use new IDs", x.Id, x.Overwrites)}
+	}
 	if len(x.Replaced) > 0 {
 		list = append(list, fmt.Sprintf("warning: a set, restore or removal has changed %s since step %s ran there, "+
 			"so its effect may be lost; to start over, use new IDs", someNamespaces(x, x.Replaced), x.Id))
@@ -219,6 +223,16 @@ func (s *step) seal(ctx context.Context) {
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
 	defer done()
 	_, _ = s.c.changeStep(late, s.task.ID, api.ChangeStep_SEAL) // otherwise the farm stops waiting after a minute
+}
+
+// tellOfInterruption lets the same command run the cells again that this call is about to cancel.
+func (s *step) tellOfInterruption(ctx context.Context) {
+	if !s.isRecorded || !s.mayExist {
+		return
+	}
+	if known, _ := s.c.conn.SeemsToHave(ctx, feature.RestartedScripts); known {
+		_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled cells
+	}
 }
 
 func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {

@@ -283,6 +283,7 @@ func (s *step) deliver(p *stepPart) {
 func (s *step) cancel(ctx context.Context, parts []*stepPart) (undelivered []*stepPart) {
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(parts))*cancelTimePer)
 	defer done()
+	s.tellOfInterruption(late)
 	var calls errgroup.Group
 	calls.SetLimit(stepParallel)
 	for _, p := range slices.Backward(parts) { // in the other order, later tasks would take the freed slots

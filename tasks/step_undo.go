@@ -23,7 +23,8 @@ import (
 //
 // From feature level 9, the last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
 // waiting and failed tasks of the step, so only its running tasks are an obstacle. From level 10 it keeps the
-// messages of senders that it does not restore, and logs a warning with their number.
+// messages of senders that it does not restore, and logs a warning with their number. It also takes back the cells
+// and sets that have repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	if err := v.c.conn.Require(ctx, feature.StepUndo); err != nil {
 		return nil, err
@@ -45,6 +46,9 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 		return nil, err
 	}
 	tellOfMessages(ctx, x)
+	if x.Repaired {
+		tellOrWarn(ctx, "warning: the undo also takes back the cells and sets that have repaired loop %s", x.Id)
+	}
 	if len(x.Failed) > 0 && x.Failed[0].Id == "" {
 		tellOrWarn(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
 			"to remove them, repeat the undo with a stronger token", x.Id)

@@ -23,7 +23,8 @@ type View struct {
 	c        *Client
 	names    []string
 	stale    bool
-	messages bool // see WithMessages
+	messages bool   // see WithMessages
+	id       string // see WithID
 }
 
 // View returns a view of the named namespaces, in the given order without duplicates. See also
@@ -113,7 +114,7 @@ func (v *View) each(fn func(i int, n *Namespace) error) error {
 	for i, name := range v.names {
 		inFlight <- struct{}{}
 		all.Go(func() {
-			errs[i] = fn(i, &Namespace{c: v.c, name: name, stale: v.stale})
+			errs[i] = fn(i, &Namespace{c: v.c, name: name, stale: v.stale, id: v.id})
 			<-inFlight
 		})
 	}
@@ -156,6 +157,7 @@ func (v *View) Delete(ctx context.Context, key string) error {
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
 // cannot keep one version of them, as below feature level 3, the error is ErrConflict and there are no values.
+// Both log a warning if a loop is in the middle of a round there.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) (err error) {

@@ -63,7 +63,6 @@ func turn() int {
 	f.want(2, "", "repeat its command", "task", "retry", "a")
 	f.want(0, "a0: 20\na1: 1\n", "loop a has not ended", "get", "a*", "n")
 	f.want(0, "", "", "set", "a1", "bad", "0")
-	f.want(0, "", "has changed a1 since", "task", "show", "a")
 	f.want(0, "20", "warning: loop a has failed in round 2", "exec", "a0", "n")
 	for range 2 {
 		f.want(0, "a0: 230\na1: 120\n", "ended after round 3 of 3", "exec", "--id", "a", "--resume", "{}", "--rounds", "3", "a*", "turn()")

@@ -31,7 +31,8 @@ func stepOperation(c *api.Call) *Operation {
 		})
 	case *api.Call_ChangeStep:
 		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
-		o := stepChange(showStep(id, change != api.ChangeStep_SEAL, c.By), func(*scheduler.State) (scheduler.Command, error) {
+		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT
+		o := stepChange(showStep(id, needsDetails, c.By), func(*scheduler.State) (scheduler.Command, error) {
 			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
 		})
 		o.Removes = change == api.ChangeStep_REMOVE
@@ -49,6 +50,9 @@ var stepChanges = map[api.ChangeStep_Change]scheduler.StepChange{
 	api.ChangeStep_STOP:   scheduler.StopStep,
 	api.ChangeStep_UNDO:   scheduler.UndoStep,
 	api.ChangeStep_REMOVE: scheduler.RemoveStep,
+
+	api.ChangeStep_INTERRUPT: scheduler.InterruptStep,
+	api.ChangeStep_SKIP:      scheduler.SkipMessage,
 }
 
 func stepChange(reply View, command func(*scheduler.State) (scheduler.Command, error)) *Operation {
@@ -136,6 +140,7 @@ func stepWithDetails(x *scheduler.StepDetails, token *scheduler.Token) *api.Step
 	v.Namespaces, v.Tasks = x.Group, x.CellIDs
 	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)
 	v.Changed, v.Replaced = positions(x.Changed), positions(x.Reset)
+	v.Overwrites, v.Repaired = x.Overwrites, x.Repaired
 	v.Obstacles = map[uint32]string{}
 	for i, reason := range x.Obstacles {
 		if reason != "" && len(v.Obstacles) < maxObstacles {

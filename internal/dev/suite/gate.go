@@ -29,7 +29,7 @@ var gateChoices = map[string]choice{
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
-		"TestWayBackAfterACommand",
+		"TestScriptStartsAgain", "TestWayBackAfterACommand",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerFindsFarmDev", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{
@@ -50,6 +50,7 @@ var gateChoices = map[string]choice{
 	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter": {only: []string{
 		"TestCompletionAndInspection", "TestGroupComputesLikeOneProcess", "TestInterrupt", "TestLoopOfANotebook", "TestMap", "TestOutputAndErrors",
+		"TestNotebookStartsAgain",
 	}},
 	"farm/internal/run/program/deploycheck": {except: []string{"TestEditsOfMessages"}},
 	"farm/internal/run/program/gobuild": {only: []string{

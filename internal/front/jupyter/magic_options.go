@@ -12,6 +12,7 @@ type magicOptions struct {
 	rawCSV, rowPerKey bool              // of %save
 	title             string            // of %plot
 	bins              int               // of %plot
+	onceID            string            // of %scatter and %push
 	px                pxOptions
 }
 

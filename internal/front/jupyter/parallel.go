@@ -98,7 +98,10 @@ func (r *run) scatter(s step) error {
 	if err := r.prepareTargets(s, targets, choice, scope, parts, scope.source(element)); err != nil {
 		return err
 	}
-	if err := r.forEach(targets, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) }); err != nil {
+	err = r.forEach(targets, func(i int) error {
+		return r.storeOnce(s, targets[i], parts[i], func() error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) })
+	})
+	if err != nil {
 		return err
 	}
 	if err := r.removeOldParts(targets, name); err != nil {

@@ -111,7 +111,7 @@ func (r *run) parallel(s step) error {
 	} else if err := r.warnOfLoop(targets); err != nil {
 		return err
 	}
-	report, err := group.Step(r.work, task, options)
+	report, err := group.Step(r.io.WithRemarks(r.work), task, options)
 	if report == nil {
 		return err
 	}

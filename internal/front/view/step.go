@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -106,13 +107,7 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 		return "", err
 	}
 	if len(m.Loops) > 0 {
-		if round, ok := m.StoredRounds[m.Loops[0]]; ok { // a store can come before the reader's next request
-			const text = `warning: loop %s has not ended, and has last stored round %d, so the values are from that round or from later ones; ` +
-				`"farm task wait %[1]s" waits for it`
-			return fmt.Sprintf(text, m.Loops[0], round), nil
-		}
-		const text = `warning: loop %s has not ended, so the values can be from different rounds; "farm task wait %[1]s" waits for it`
-		return fmt.Sprintf(text, m.Loops[0]), nil
+		return remark.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""), nil
 	}
 	var facts []string
 	if m.Cells > 0 {

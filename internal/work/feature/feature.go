@@ -83,6 +83,8 @@ const (
 	StoreEvery     // a loop can store its variables only now and then
 	KeptFailures   // a job keeps the records of its removed failures
 
+	RestartedScripts // an interrupted step runs again, and a loop can skip a failed message
+
 	count
 )
 
@@ -166,6 +168,8 @@ var table = [count]struct {
 	PausedRestores: {10, "only a paused restore can be unpaused, and that needs", ""},
 	StoreEvery:     {10, "--store-every (StoreEvery) needs", "leave it out"},
 	KeptFailures:   {level: 10},
+
+	RestartedScripts: {level: 10},
 }
 
 // Level returns the first feature level that has the feature.

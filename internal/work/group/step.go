@@ -18,6 +18,19 @@ func IsGeneratedStep(step string) bool {
 	return len(step) == StepStemLength+len(StepBlanks) && strings.HasSuffix(step, StepBlanks)
 }
 
+// IsGenerated reports whether the ID of a task has the form that farm gives to work without a name,
+// with or without the number of a position or a try. The scheduler uses it, so a change needs a
+// feature level.
+func IsGenerated(task string) bool {
+	const length = StepStemLength + len(StepBlanks)
+	if len(task) < length || task[0] != '0' { // the time begins with 0 for a thousand years
+		return false
+	}
+	suffix := task[length:]
+	isNumber := len(suffix) > 1 && strings.Contains("-.", suffix[:1]) && strings.Trim(suffix[1:], "0123456789") == ""
+	return strings.Trim(task[:length], IDAlphabet) == "" && (suffix == "" || isNumber)
+}
+
 // TaskID returns the ID of a step's task for a position in its group. The scheduler uses it, so a
 // change needs a feature level.
 func TaskID(step string, position int) string {

@@ -26,6 +26,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{allWork, "Failures", "max-failures retries backoff backoff-max timeout deadline fail-after-losses"},
 	{"job results", "Failures", "max-failures"},
 	{jobs, "Detaching and continuing", "detach id reuse ignore-changes"},
+	{"set, scatter", "Duplicates", "id"},
 	{singleTasks, "Starting and waiting", "detach messages rounds store-every delay at after after-all after-any after-finished"},
 	{singleTasks, "Duplicates", "id resume unique unique-while"},
 	{allWork, "Placement", "addr ssh slurm allocations own-allocation jobs speculate chunk cpus memory resource label duration use no-sandbox"},

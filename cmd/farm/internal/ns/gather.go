@@ -46,7 +46,7 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 	if err := a.warnOfMessages(ctx, v); err != nil {
 		return err
 	}
-	list, err := a.gatherElements(ctx, v, o.key)
+	list, err := a.gatherElements(withoutRemarks(ctx), v, o.key)
 	if err != nil {
 		var failed *tasks.ViewError
 		if errors.As(err, &failed) {

@@ -10,6 +10,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/view"
+	"farm/internal/work/remark"
 	"farm/tasks"
 )
 
@@ -50,7 +51,7 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 	if err := a.warnOfMessages(ctx, all); err != nil {
 		return err
 	}
-	list, err := all.Pull(ctx, o.key)
+	list, err := all.Pull(withoutRemarks(ctx), o.key)
 	values, errs := map[string]*tasks.Variable{}, map[string]error{}
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
 		for _, f := range failed.Failed {
@@ -98,3 +99,6 @@ func (a *actions) warnOfMessages(ctx context.Context, v *tasks.View) error {
 	}
 	return err
 }
+
+// withoutRemarks keeps a read from repeating the warning of warnOfMessages.
+func withoutRemarks(ctx context.Context) context.Context { return remark.To(ctx, func(string) {}) }

@@ -22,7 +22,7 @@ func (a *actions) scatterCommand() *cli.Command {
 		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md); - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " After an interruption, some namespaces can have their part and others not; run the command again.",
-		Flags: cmdline.ClientFlags(cmdline.DataFlags()...),
+		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),
 		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
 			o := datafile.Reader{Streams: a.io, Paths: args[2:]}
 			if err := o.Configure("scatter", cmdline.DataSettings(c)); err != nil {
@@ -39,18 +39,18 @@ func (a *actions) scatterCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return a.runScatter(c.Context, conn, args[0], args[1], values, c.Bool("json"))
+				return a.runScatter(c.Context, conn, args[0], args[1], c.String("id"), values, c.Bool("json"))
 			})
 		}),
 	}
 }
 
-func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, selection, key string, values []json.RawMessage, asJSON bool) error {
+func (a *actions) runScatter(ctx context.Context, conn *connect.Connection, selection, key, id string, values []json.RawMessage, asJSON bool) error {
 	v, err := conn.Select(ctx, selection)
 	if err != nil {
 		return err
 	}
-	if err := v.ScatterJSON(ctx, key, values); err != nil {
+	if err := v.WithID(id).ScatterJSON(ctx, key, values); err != nil {
 		return cmdline.ReportViewError(a.io, err)
 	}
 	if asJSON {

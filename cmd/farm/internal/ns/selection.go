@@ -3,6 +3,7 @@ package ns
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
@@ -18,12 +19,15 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 	if !many {
 		return do(a.io.WithRemarks(ctx), names[0])
 	}
+	var shown sync.Map // the copies of a fork share the remarks about their original
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		var remarks []string
 		err := do(remark.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)
 		return func() error {
 			for _, text := range remarks {
-				a.io.Message("%s", text)
+				if _, isRepeated := shown.LoadOrStore(text, true); !isRepeated {
+					a.io.Message("%s", text)
+				}
 			}
 			return nil
 		}, err

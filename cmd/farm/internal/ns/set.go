@@ -26,6 +26,7 @@ func (a *actions) setCommand() *cli.Command {
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
 			&cli.BoolFlag{Name: "strict", Usage: "refuse fields that the type of the variable does not have"},
+			setIDFlag(),
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
 		Action: func(c *cli.Context) error {
 			n := 3
@@ -46,7 +47,7 @@ func (a *actions) setCommand() *cli.Command {
 				return nil
 			case value.JSON != nil:
 				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-					return a.runSet(ctx, conn, args[0], args[1], value)
+					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value)
 				})
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
@@ -57,10 +58,14 @@ func (a *actions) setCommand() *cli.Command {
 				if err := value.ReadFiles(c.Context); err != nil {
 					return err
 				}
-				return a.runSet(c.Context, conn, args[0], args[1], value)
+				return a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value)
 			})
 		},
 	}
+}
+
+func setIDFlag() cli.Flag {
+	return &cli.StringFlag{Name: "id", Usage: "set the variable only once under this `ID`, so that a script can start again. Another value is a conflict"}
 }
 
 // unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a field.
@@ -96,11 +101,11 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 }
 
 // runSet sets a variable in all namespaces of a selection.
-func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key string, v *datafile.Value) error {
+func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value) error {
 	return a.forEachNamespace(ctx, conn, selection, func(ctx context.Context, ns string) error {
 		if v.Strict {
-			return conn.Namespace(ns).SetJSONStrict(ctx, key, v.JSON)
+			return conn.Namespace(ns).WithID(id).SetJSONStrict(ctx, key, v.JSON)
 		}
-		return conn.Namespace(ns).SetJSON(ctx, key, v.JSON)
+		return conn.Namespace(ns).WithID(id).SetJSON(ctx, key, v.JSON)
 	})
 }

@@ -76,7 +76,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	}
 	watch, endBar := s.showRounds()
 	cmdline.NeedsCleanup(ctx)
-	report, err := group.Step(ctx, t, tasks.StepOptions{
+	report, err := group.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
 		Rounds:     o.rounds,
 		StoreEvery: o.storeEvery,
 		Detach:     o.detach,
@@ -120,6 +120,7 @@ func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks
 	case l.State == tasks.Succeeded:
 	case l.State == tasks.Running && !l.Stopping:
 		s.io.Message("it continues without this command; to wait for it: farm task wait %s", l.ID)
+		s.farm.WarnLocalFarmStops(s.conn)
 	default:
 		s.io.Message("to continue the loop: %s", command)
 	}

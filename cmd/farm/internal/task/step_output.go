@@ -1,6 +1,7 @@
 package task
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ type stepOutput struct {
 
 	typos     errgroup.Group
 	failed    []error
+	hasWarned bool     // see warnOfHiddenFields
 	lastShown string   // identifies the newest error that was shown
 	repeated  []string // further namespaces with that error
 }
@@ -94,7 +96,18 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		work.SaveFailedFiles(ctx, s.io, s.conn, info, outDir)
 		return err
 	}
+	s.warnOfHiddenFields(ns, info)
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
+}
+
+// warnOfHiddenFields warns once if a file or pipe gets less of a result than a terminal shows.
+func (s *stepOutput) warnOfHiddenFields(ns string, info *tasks.Info) {
+	hasObjects := bytes.ContainsRune(info.Value, '{')
+	if s.hasWarned || s.io.OutTerm || info.Shown == "" || !hasObjects {
+		return
+	}
+	s.hasWarned = true
+	s.io.Message("warning: the result in %s is JSON, which omits fields with lower-case names; a terminal shows them", ns)
 }
 
 // repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.

@@ -1,0 +1,52 @@
+package scheduler
+
+import (
+	"strings"
+
+	"farm/internal/work/group"
+	"farm/internal/work/source"
+)
+
+// A script that starts again skips its setup, because the tasks with those IDs exist. But a task
+// stays for a week, and a loop for months. On the ninth day the setup would reset the variables of a
+// loop that then continues.
+//
+// So from the level restartedScripts on, a named task of a client moves to the setupShelf instead of
+// expiring, if a later loop has marked its namespace. It must not outlast that loop either: the
+// script would skip the setup, and run all rounds again on their own results.
+
+// keepsSetup returns the time until which a due entry stays on the setupShelf, or 0. It is then due
+// again, because its loop can have continued or ended meanwhile.
+func (r *retentionStore) keepsSetup(l *listed, at moment) (until int64) {
+	if at.level < restartedScripts || !r.steps.hasLoops() || !l.mayBeSetup() {
+		return 0
+	}
+	t := r.task(l.id)
+	if !t.isSetup() || r.shelves.total(setupShelf).exceeds(r.limits.class) {
+		return 0
+	}
+	for _, m := range r.steps.marksIn(t.Namespace) {
+		if m.opened > t.Order {
+			until = max(until, min(r.steps.expiryOf(m.id), at.now+Retention))
+		}
+	}
+	if until <= at.now {
+		return 0
+	}
+	return until
+}
+
+// mayBeSetup rules out most tasks without reading them. No script submits a generated ID again.
+func (l *listed) mayBeSetup() bool {
+	isClientsID := !strings.Contains(l.id, "/") && !group.IsGenerated(l.id)
+	return l.isTask() && !l.isResult() && isClientsID
+}
+
+// isSetup reports whether a finished task must not run again. An outdated set leads the repeated
+// request to the try that has succeeded. A short retention period is the wish of its user.
+func (t *TaskRecord) isSetup() bool {
+	hasRun := t.State == Succeeded || t.Outdated()
+	isOfClient := t.Source() == source.Client || t.Source() == source.Call
+	keep := t.timing().Keep
+	return hasRun && isOfClient && t.Namespace != "" && (keep == 0 || keep >= Retention)
+}

@@ -1,0 +1,140 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// From the level restartedScripts on, a loop leaves a mark in each namespace of its group. The mark
+// serves a script that starts again from the top:
+//
+//	steps_overwrite.go   it shows whether other work has overwritten the loop's variables
+//	retention_setup.go   it keeps the named tasks from before the loop, so that they do not run again
+//
+// A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
+// many scripts begin with a removal.
+const (
+	marksPrefix = "Sm/" // + namespace: its marks, the oldest first
+
+	maxMarks           = 8   // of a namespace
+	maxMarkedVariables = 256 // of a mark
+)
+
+// loopMark is the mark of one loop in one namespace.
+type loopMark struct {
+	id        string
+	serial    uint64
+	opened    uint64 // stepRecord.opened when the loop last changed the namespace
+	isPartial bool   // the loop has changed variables that the list lacks
+	variables []markedVariable
+}
+
+// markedVariable is a variable that a loop has changed.
+type markedVariable struct {
+	key   string
+	first contentSum // before the loop's first change
+
+	// Other work has changed the variable, and the loop has not changed it since.
+	overwriter string     // the first such task, or empty
+	version    uint64     // of the namespace before that task
+	left       contentSum // as the loop had left it
+
+	absorbed string // an earlier overwriter, on whose value the loop has built
+	resetAt  uint64 // counters.Order when other work left it with its first content, or 0
+}
+
+// opened returns counters.Order at the newest command that has begun or continued a loop.
+func (x *stepRecord) opened() uint64 { return max(x.serial, x.continued) }
+
+// hasLoops reports whether the farm remembers a loop. Other farms need not look for marks.
+func (l *stepStore) hasLoops() bool { return len(l.loops) > 0 || l.closed[loopClass].bytes > 0 }
+
+// marksIn returns a copy of the marks in a namespace. It panics if their record is damaged.
+func (l *stepStore) marksIn(namespace string) []*loopMark {
+	b := l.rec.Get(marksPrefix + namespace)
+	if b == nil {
+		return nil
+	}
+	marks, err := decodeMarks(b)
+	if err != nil {
+		panic("scheduler: marks of loops: " + err.Error())
+	}
+	return marks
+}
+
+// markOf returns the mark of a loop in a list, or nil.
+func markOf(marks []*loopMark, x *stepRecord) *loopMark {
+	for _, m := range marks {
+		if m.serial == x.serial {
+			return m
+		}
+	}
+	return nil
+}
+
+// withMark adds the mark of a loop to the marks of a namespace in its group.
+func withMark(marks []*loopMark, x *stepRecord, position int) []*loopMark {
+	hasChangedIt := x.parts[position]&partChanged != 0 // at an earlier level, or with a displaced mark
+	marks = append(marks, &loopMark{id: x.id, serial: x.serial, opened: x.opened(), isPartial: hasChangedIt})
+	return marks[max(len(marks)-maxMarks, 0):]
+}
+
+// markForCell marks a namespace in the first round, because the loop may only read it.
+func (s *State) markForCell(x *stepRecord, position int) {
+	if s.Level < restartedScripts || x.round != 1 {
+		return
+	}
+	name := x.group[position]
+	if marks := s.steps.marksIn(name); markOf(marks, x) == nil {
+		s.steps.putMarks(name, withMark(marks, x, position))
+	}
+}
+
+// removeMarks removes the marks of a loop, and returns their number.
+func (l *stepStore) removeMarks(x *stepRecord) (count int) {
+	for _, name := range x.group {
+		marks := l.marksIn(name)
+		if own := markOf(marks, x); own != nil {
+			l.putMarks(name, slices.DeleteFunc(marks, func(m *loopMark) bool { return m == own }))
+			count++
+		}
+	}
+	return count
+}
+
+func (l *stepStore) putMarks(namespace string, marks []*loopMark) {
+	if len(marks) == 0 {
+		l.rec.Delete(marksPrefix + namespace)
+		return
+	}
+	b := wire.AppendUint([]byte{recordVersion}, uint64(len(marks)))
+	for _, m := range marks {
+		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, m.id), m.serial), m.opened)
+		b = wire.AppendUint(wire.AppendBool(b, m.isPartial), uint64(len(m.variables)))
+		for _, v := range m.variables {
+			b = wire.AppendUint(wire.AppendString(b, v.key), uint64(v.first))
+			b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, v.overwriter), v.version), uint64(v.left))
+			b = wire.AppendUint(wire.AppendString(b, v.absorbed), v.resetAt)
+		}
+	}
+	l.rec.Put(marksPrefix+namespace, b)
+}
+
+func decodeMarks(b []byte) (marks []*loopMark, err error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"record of a namespace's loops", v, recordVersion}
+	}
+	for range r.Count() {
+		m := &loopMark{id: r.String(), serial: r.Uint(), opened: r.Uint(), isPartial: r.Bool()}
+		for range r.Count() {
+			v := markedVariable{key: r.String(), first: contentSum(r.Uint())}
+			v.overwriter, v.version, v.left = r.String(), r.Uint(), contentSum(r.Uint())
+			v.absorbed, v.resetAt = r.String(), r.Uint()
+			m.variables = append(m.variables, v)
+		}
+		marks = append(marks, m)
+	}
+	return marks, r.Done()
+}

@@ -1,0 +1,267 @@
+package scheduler
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/chunk"
+)
+
+// A loop keeps its round, and its namespaces keep the results of the rounds. Other work can
+// separate the two. Suppose that a script declares day := 0, and runs a loop of 40 rounds with day++.
+// The user stops it after round 5, and starts the script again. The loop would then end on day 35.
+//
+// So the mark of a loop follows the variables that the loop has changed:
+//
+//	other work has                                     the loop's command
+//	changed only functions and other variables         continues
+//	overwritten some of these variables                warns, and continues
+//	given all of them their content before round 1     is refused
+//	put back the values that the loop had left         continues
+//
+// A loop that still runs builds on a reset value at once. So the reset counts until other work
+// changes the variable again, or until a command has continued the loop in spite of the warning.
+
+// contentSum identifies the stored value of an item. It is 0 for an item that does not exist.
+type contentSum uint64
+
+// sumOf returns the sum of an item, which can be nil.
+func sumOf(it *Item) contentSum {
+	if it == nil {
+		return 0
+	}
+	stored := it.Value
+	if it.Manifest != nil {
+		stored = it.Manifest.AppendTo(nil)
+	}
+	hash := chunk.HashOf(stored)
+	return contentSum(binary.BigEndian.Uint64(hash[:]) | 1)
+}
+
+// sumOfItem returns the sum of the present content of an item.
+func (d *namespaceStore) sumOfItem(namespace, key string) contentSum {
+	if it, _, there := d.item(namespace, key); there {
+		return sumOf(&it)
+	}
+	return 0
+}
+
+// outcomeOf reports whether a delta changes an item, and returns the new item, or nil for a removal.
+func (c *Delta) outcomeOf(key string) (it *Item, changes bool) {
+	at, isPut := slices.BinarySearchFunc(c.Put, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
+	if isPut {
+		return &c.Put[at], true
+	}
+	_, isDeleted := slices.BinarySearch(c.Delete, key)
+	return nil, isDeleted
+}
+
+// followLoops updates the marks of a namespace before a task changes it.
+func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
+	if s.Level < restartedScripts || !s.steps.hasLoops() {
+		return
+	}
+	marks, hasChanged := s.steps.marksIn(n.Name), false
+	if x := s.steps.of(t); x != nil && x.isLoop() && x.has(n.Name) {
+		if markOf(marks, x) == nil {
+			marks, hasChanged = withMark(marks, x, x.positions[n.Name]), true
+		}
+		hasChanged = s.markOwnChange(markOf(marks, x), x, n, c) || hasChanged
+	}
+	for _, m := range marks {
+		if k := t.link(); k == nil || k.serial != m.serial {
+			hasChanged = s.markOtherWork(m, n, t, c) || hasChanged
+		}
+	}
+	if hasChanged {
+		s.steps.putMarks(n.Name, marks)
+	}
+}
+
+// followLoopsOnRemoval is followLoops for a task that is about to remove a namespace.
+func (s *State) followLoopsOnRemoval(n *NamespaceRecord, t *TaskRecord) {
+	if s.Level < restartedScripts || !s.steps.hasLoops() {
+		return
+	}
+	var removal Delta
+	for _, m := range s.steps.marksIn(n.Name) {
+		for _, v := range m.variables {
+			removal.Delete = append(removal.Delete, v.key)
+		}
+	}
+	removal.Sort()
+	if !removal.Empty() {
+		s.followLoops(n, t, &removal)
+	}
+}
+
+// markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has changed.
+func (s *State) markOwnChange(m *loopMark, x *stepRecord, n *NamespaceRecord, c *Delta) (hasChanged bool) {
+	hasChanged = m.opened != x.opened()
+	m.opened = x.opened()
+	add := func(key string) {
+		at, isKnown := slices.BinarySearchFunc(m.variables, key, func(v markedVariable, key string) int { return strings.Compare(v.key, key) })
+		switch {
+		case !strings.HasPrefix(key, variablePrefix):
+		case !isKnown && len(m.variables) == maxMarkedVariables:
+			hasChanged = hasChanged || !m.isPartial
+			m.isPartial = true
+		case !isKnown:
+			m.variables = slices.Insert(m.variables, at, markedVariable{key: key, first: s.namespaces.sumOfItem(n.Name, key)})
+			hasChanged = true
+		case m.variables[at].overwriter != "":
+			v := &m.variables[at]
+			v.absorbed = v.overwriter
+			v.forgetOverwriter()
+			hasChanged = true
+		}
+	}
+	for _, key := range c.Delete {
+		add(key)
+	}
+	for i := range c.Put {
+		add(c.Put[i].Key)
+	}
+	return hasChanged
+}
+
+func (v *markedVariable) forgetOverwriter() { v.overwriter, v.version, v.left = "", 0, 0 }
+
+// culprit returns the task that has overwritten the variable, or "".
+func (v *markedVariable) culprit() string { return cmp.Or(v.overwriter, v.absorbed) }
+
+// markOtherWork adds the change of another task to the mark of a loop, and reports whether the mark has changed.
+func (s *State) markOtherWork(m *loopMark, n *NamespaceRecord, t *TaskRecord, c *Delta) (hasChanged bool) {
+	resets := false
+	for i := range m.variables {
+		v := &m.variables[i]
+		it, changes := c.outcomeOf(v.key)
+		if !changes {
+			continue
+		}
+		before, sum := *v, sumOf(it)
+		if v.overwriter == "" {
+			v.overwriter, v.version, v.left = t.ID, n.Version, s.namespaces.sumOfItem(n.Name, v.key)
+		}
+		if sum == v.left {
+			v.forgetOverwriter()
+		}
+		v.resetAt = 0
+		resets = resets || (sum == v.first && v.overwriter != "")
+		hasChanged = hasChanged || *v != before
+	}
+	if resets {
+		s.markResetVariables(m, n, c)
+	}
+	return hasChanged || resets
+}
+
+// markResetVariables marks all variables that have their first content after a delta. That includes
+// those which the delta lacks, such as a sum that the loop sets to 0 at the end of each round.
+func (s *State) markResetVariables(m *loopMark, n *NamespaceRecord, c *Delta) {
+	for i := range m.variables {
+		v := &m.variables[i]
+		it, changes := c.outcomeOf(v.key)
+		sum := sumOf(it)
+		if !changes {
+			sum = s.namespaces.sumOfItem(n.Name, v.key)
+		}
+		if sum == v.first {
+			v.resetAt = s.Order
+		}
+	}
+}
+
+// overwrite is a variable of a loop that other work has changed.
+type overwrite struct {
+	markedVariable
+	namespace string
+}
+
+// findReset returns one of the overwritten variables if other work has given all variables of a loop
+// their first content, and otherwise nil. It prefers a variable on which the loop has built since.
+func (s *State) findReset(x *stepRecord) (found *overwrite) {
+	for position, name := range x.group {
+		m := markOf(s.steps.marksIn(name), x)
+		if m == nil && x.parts[position]&partChanged == 0 {
+			continue
+		}
+		if m == nil || m.isPartial {
+			return nil
+		}
+		for _, v := range m.variables {
+			wasReset := v.resetAt >= x.opened()
+			if !wasReset && s.namespaces.sumOfItem(name, v.key) != v.first {
+				return nil
+			}
+			if wasReset && v.culprit() != "" && (found == nil || v.overwriter == "") {
+				found = &overwrite{v, name}
+			}
+		}
+	}
+	return found
+}
+
+// variablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out.
+func (s *State) variablesAllowRepeat(x *stepRecord) Result {
+	if s.Level < restartedScripts {
+		return Result{Code: OK}
+	}
+	reset := s.findReset(x)
+	if reset == nil {
+		return Result{Code: OK}
+	}
+	const (
+		cause = "task %s has put the variables of loop %s back to their content from before round 1, so its result would be wrong: "
+		again = "to begin again, give the loop a new ID; with an ID of its own, a setup runs only once"
+	)
+	if reset.overwriter == "" {
+		return refuse(Conflict, cause+`the loop has run on since, so it is too late to take back that setup; stop it with "farm task cancel %[2]s", and `+again,
+			reset.absorbed, x.id)
+	}
+	takeBack := `take back that setup with "farm ns undo", or restore each namespace`
+	if s.namespaces.getOrEmpty(reset.namespace).Version > reset.version { // a removal ends the history
+		takeBack += fmt.Sprintf(` as in "farm ns restore --version %d %s"`, reset.version, reset.namespace)
+	}
+	return refuse(Conflict, cause+"to keep its rounds, %s, and repeat only the loop's command; "+again, reset.overwriter, x.id, takeBack)
+}
+
+// namedOverwrites is the number of variables that describeOverwrites names.
+const namedOverwrites = 3
+
+// describeOverwrites returns the positions at which other work has taken away the effect of a step.
+// For a loop, the text names the first variables and their tasks.
+func (s *State) describeOverwrites(x *stepRecord) (positions []int, text string) {
+	var named []string
+	count := 0
+	for position, name := range x.group {
+		var m *loopMark
+		if x.isLoop() {
+			m = markOf(s.steps.marksIn(name), x)
+		}
+		lost := m.overwritten()
+		isUnknown := m == nil || m.isPartial
+		if len(lost) > 0 || (isUnknown && s.namespaces.wasReset(x, position)) {
+			positions = append(positions, position)
+		}
+		for _, v := range lost[:min(len(lost), namedOverwrites-len(named))] {
+			named = append(named, fmt.Sprintf("%s in %s by task %s", strings.TrimPrefix(v.key, variablePrefix), name, v.culprit()))
+		}
+		count += len(lost)
+	}
+	if count > len(named) {
+		named = append(named, fmt.Sprintf("and %d more", count-len(named)))
+	}
+	return positions, strings.Join(named, ", ")
+}
+
+// overwritten returns the variables of a mark that other work has changed. m can be nil.
+func (m *loopMark) overwritten() []markedVariable {
+	if m == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(m.variables), func(v markedVariable) bool { return v.culprit() == "" })
+}

@@ -1,0 +1,348 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func (s *scene) put(id, name, key, value string) {
+	s.t.Helper()
+	d := Delta{Put: []Item{{Key: key, Value: []byte(value)}}}
+	s.do(&Submit{ID: id, Namespace: name, Kind: Patch, Body: d.Encode()})
+}
+
+func (s *scene) resetLogs(id string) {
+	for _, name := range trio {
+		s.setLog(id+"-"+name, name)
+	}
+}
+
+// runRound ends the cells that run now.
+func (s *scene) runRound() {
+	for _, cell := range s.heads() {
+		s.do(s.logReport(cell.ID))
+	}
+}
+
+// stoppedLoop returns a scene in which loopOf(3) has stopped after its first round.
+func stoppedLoop(t *testing.T, level uint64) *scene {
+	s := newSceneOfLevel(t, level)
+	s.do(loopOf(3, false))
+	s.do(&ChangeStep{ID: "l", Change: StopStep})
+	s.runRound()
+	return s
+}
+
+func (s *scene) wantOverwrites(want string, positions ...int) {
+	s.t.Helper()
+	s.reload()
+	if x := s.state.StepDetails("l", nil); x.Overwrites != want || !slices.Equal(x.Reset, positions) {
+		s.t.Errorf("the overwrites are %q at %v, want %q at %v", x.Overwrites, x.Reset, want, positions)
+	}
+}
+
+func TestLoopNamesOverwrittenVariables(t *testing.T) {
+	s := stoppedLoop(t, restartedScripts)
+	s.put("parameter", "c0", "v/rate", "2")
+	s.put("function", "c0", "d/relax", "corrected")
+	s.put("same", "c0", "v/log", "> x")
+	s.wantOverwrites("")
+
+	s.call("cell", "c1")
+	s.runRound()
+	s.setLog("set", "c2")
+	const both = "log in c1 by task cell, log in c2 by task set"
+	s.wantOverwrites(both, 1, 2)
+	s.do(loopOf(3, false))
+	s.runAll()
+	s.wantOverwrites(both, 1, 2)
+}
+
+func TestLoopRefusesAfterItsSetupHasRunAgain(t *testing.T) {
+	s := stoppedLoop(t, restartedScripts)
+	s.resetLogs("setup")
+	s.reload()
+	s.refused(loopOf(3, false), Conflict, `task setup-c0 has put the variables of loop l back`)
+	s.refused(loopOf(3, true), Conflict, `"farm ns restore --version 2 c0"`)
+	for _, name := range trio {
+		s.do(&Submit{ID: "back-" + name, Namespace: name, Kind: Restore, Body: RestoreBody(2)})
+	}
+	s.wantOverwrites("")
+	s.do(loopOf(3, false))
+	s.runAll()
+	s.wantLog("c0", "> x x x")
+
+	s.refused(loopOf(3, false), Duplicate, "")
+	for _, name := range trio {
+		s.do(&Submit{ID: "drop-" + name, Namespace: name, Kind: Drop})
+	}
+	s.wantOverwrites("log in c0 by task drop-c0, log in c1 by task drop-c1, log in c2 by task drop-c2", 0, 1, 2)
+	s.resetLogs("again")
+	s.refused(loopOf(3, false), Conflict, "give the loop a new ID")
+
+	s.put("phase2", "c0", "v/log", "later work") // a script must get past the loop of an earlier phase
+	s.refused(loopOf(3, false), Duplicate, "")
+}
+
+func TestRunningLoopRemembersItsReset(t *testing.T) {
+	s := newSceneOfLevel(t, restartedScripts)
+	s.do(loopOf(3, false))
+	s.resetLogs("setup") // behind the cells of round 1
+	s.runRound()
+	s.runRound()
+	s.reload()
+	s.wantLog("c0", "> x")
+	s.refused(loopOf(3, false), Conflict, "too late to take back")
+}
+
+func TestAcceptedResetsDoNotAddUp(t *testing.T) {
+	s := newSceneOfLevel(t, restartedScripts)
+	s.do(loopOf(9, false))
+	for _, name := range trio {
+		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.runRound()
+		s.setLog("reseed-"+name, name)
+		s.reload()
+		s.do(loopOf(9, false))
+	}
+}
+
+func TestLoopOfLevel9IsOnlyWarnedOf(t *testing.T) {
+	for _, raises := range []bool{false, true} {
+		s := stoppedLoop(t, recordedSteps)
+		if raises {
+			s.do(&RaiseLevel{restartedScripts})
+			s.do(loopOf(3, false))
+			s.do(&ChangeStep{ID: "l", Change: StopStep})
+			s.runRound()
+		}
+		for _, name := range trio { // the content before the loop's first change at the new level
+			s.put("set-"+name, name, "v/log", "> x")
+		}
+		if got := s.state.StepDetails("l", nil).Reset; len(got) != len(trio) {
+			t.Errorf("the reset namespaces are %v", got)
+		}
+		s.do(loopOf(3, false))
+	}
+}
+
+func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
+	const generated = "01kaaaaaaaaaaaaaaaaaaaaaaa"
+	for _, level := range []uint64{recordedSteps, restartedScripts} {
+		s := newSceneOfLevel(t, level)
+		s.setLog(generated, "c0")
+		s.setLog("elsewhere", "other")
+		s.do(&OpenStep{ID: "setup", Group: trio[:1]})
+		s.cell("setup", 0)
+		s.runRound()
+		s.do(loopOf(1, false))
+		for _, cell := range s.heads() {
+			s.end(cell.ID, Success) // a loop needs its setup also where it changes nothing
+		}
+		s.setLog("later", "c0")
+		ids := []string{"init-c2", "setup-0", generated, "elsewhere", "later"}
+		wantKept := func(want ...string) {
+			t.Helper()
+			s.reload()
+			kept := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return s.state.Task(id) == nil })
+			if err := s.state.CheckRecords(func() error { return nil }); err != nil || !slices.Equal(kept, want) {
+				t.Errorf("level %d keeps %q, want %q: %v", level, kept, want, err)
+			}
+		}
+		s.wait(4 * Retention)
+		if level == recordedSteps {
+			wantKept()
+			continue
+		}
+		wantKept("init-c2", "setup-0")
+		s.refused(&OpenStep{ID: "setup", Group: trio[:1]}, Duplicate, "")
+		s.wait(MaxKeep - 4*Retention - 1)
+		wantKept("init-c2", "setup-0")
+		s.wait(1)
+		wantKept()
+		if s.state.StepInfo("l", nil) != nil || s.state.steps.marksIn("c0") != nil {
+			t.Error("the loop or its mark has outlasted the setup")
+		}
+	}
+}
+
+func TestInterruptedStepRunsItsCancelledCellsAgain(t *testing.T) {
+	s := newStepScene(t)
+	s.do(&OpenStep{ID: "a", Group: trio})
+	for position := range trio {
+		s.cell("a", position)
+	}
+	s.refused(&ChangeStep{ID: "a", Change: InterruptStep}, Invalid, "unknown change")
+	s.do(&RaiseLevel{restartedScripts})
+	s.do(s.logReport("a-0"))
+	s.end("a-1", Permanent)
+	cancel := func() {
+		s.do(&Cancel{ID: "a-2"})
+		s.end("a-2", Stopped)
+		s.reload()
+		s.do(&OpenStep{ID: "a", Group: trio})
+	}
+	s.do(&ChangeStep{ID: "a", Change: InterruptStep})
+	cancel()
+	s.wantState("a-0", Succeeded)
+	s.wantState("a-1", Failed)
+	s.cell("a", 2)
+
+	cancel() // by an operator
+	s.wantState("a-2", Cancelled)
+}
+
+// failedLoop returns a scene in which the second and last round of a loop has failed only in c1.
+func failedLoop(t *testing.T, level uint64) *scene {
+	s := newSceneOfLevel(t, level)
+	s.do(loopOf(2, false))
+	s.runRound()
+	s.end(s.state.Head("c1").ID, Permanent)
+	s.runRound()
+	return s
+}
+
+func TestUndoOfARepairedLoop(t *testing.T) {
+	for name, repair := range map[string]func(*scene){
+		"sets": func(s *scene) {
+			s.put("fix0", "c0", "v/rate", "2")
+			s.put("fix1", "c1", "v/rate", "2")
+			s.put("fix2", "c1", "v/log", "mended")
+		},
+		"a cell": func(s *scene) { s.call("fix", "c1") },
+		"a step": func(s *scene) {
+			s.do(&OpenStep{ID: "fix", Group: trio})
+			for position := range trio {
+				s.cell("fix", position)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			undo := &ChangeStep{ID: "l", Change: UndoStep}
+			for _, level := range []uint64{recordedSteps, undoneRepairs} {
+				s := failedLoop(t, level)
+				repair(s)
+				s.runAll()
+				s.refused(undo, Conflict, "the later work of task fix")
+				s.do(loopOf(2, true))
+				s.runAll()
+				if level == recordedSteps {
+					s.refused(undo, Conflict, "later work")
+					continue
+				}
+				s.do(undo)
+				for _, name := range trio {
+					s.reload()
+					s.do(&Submit{ID: "undo-" + name, Namespace: name, Kind: Restore, Body: UndoBody("l")})
+					s.wantLog(name, ">")
+					if n := s.state.Namespace(name); n.Items != 1 || len(s.state.namespaces.trailOf(n).steps) > 0 {
+						t.Errorf("%s keeps %d items, or its trail", name, n.Items)
+					}
+				}
+				if !s.state.StepDetails("l", nil).Repaired {
+					t.Error("the user does not learn that the repair is gone")
+				}
+			}
+		})
+	}
+}
+
+func TestUndoLosesNoWorkThatIsNoRepair(t *testing.T) {
+	s := failedLoop(t, undoneRepairs)
+	s.call("customer", "shop")
+	s.do(s.logReport("customer", "c1"))
+	s.runAll()
+	s.do(loopOf(2, true))
+	s.runAll()
+	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c1: other work has changed it between the tasks of the loop")
+
+	s = stoppedLoop(t, undoneRepairs)
+	s.put("analysis", "c0", "v/mean", "4")
+	s.do(loopOf(3, false))
+	s.runAll()
+	s.refused(&ChangeStep{ID: "l", Change: UndoStep}, Conflict, "c0: other work")
+}
+
+func TestLoopLendsItsRetries(t *testing.T) {
+	for level, want := range map[uint64]TaskState{recordedSteps: Failed, lentRetries: Succeeded} {
+		s := newSceneOfLevel(t, level)
+		loop := loopOf(1, false)
+		loop.Task.Retries, loop.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
+		s.do(loop)
+		cell := s.state.Head("c0").ID
+		s.do(s.logReport(cell, "c1"))
+		s.do(s.logReport(s.state.Head("c2").ID, "c1"))
+		s.do(s.logReport(s.state.Head("c1").ID))
+		s.end(cell+"/0", Failure)
+		s.runAll()
+		s.wait(second)
+		s.runAll()
+		if got := s.state.StepInfo("l", nil).State; got != want {
+			t.Errorf("at level %d the loop is %v, want %v", level, got, want)
+		}
+		if want == Succeeded {
+			s.wantLog("c1", "> x xc0 xc2") // the next message waits for the retry
+		}
+	}
+}
+
+func TestCorrectedCodeReplacesACellWithACheckpoint(t *testing.T) {
+	for _, c := range []struct {
+		level      uint64
+		code, want string
+	}{{recordedSteps, "y", "x"}, {correctedCells, "y", "y"}, {correctedCells, "x", "x"}} {
+		s := newSceneOfLevel(t, c.level)
+		s.do(loopOf(1, false))
+		cell := s.state.Head("c0").ID
+		s.do(s.saving(cell, 1, "half"))
+		s.end(cell, Permanent)
+		resumption := loopOf(1, true)
+		resumption.Task.Body = []byte(c.code)
+		s.do(resumption)
+		if got := s.state.HasCheckpoint(cell); got != (c.want == "x") {
+			t.Errorf("%+v: the checkpoint exists: %v", c, got)
+		}
+		s.runAll()
+		s.wantLog("c0", "> "+c.want)
+	}
+}
+
+func TestLoopContinuesWithoutASkippedMessage(t *testing.T) {
+	s := newStepScene(t)
+	s.do(loopOf(1, false))
+	cell := s.state.Head("c0").ID
+	s.do(s.logReport(cell, "typo"))
+	s.runRound()
+	s.end(cell+"/0", Permanent)
+	skip := &ChangeStep{ID: cell + "/0", Change: SkipMessage}
+	s.refused(skip, Invalid, "unknown change")
+	s.do(&RaiseLevel{skippedMessages})
+	s.refused(&PurgeTask{ID: skip.ID}, Conflict, "--force")
+	s.refused(&ChangeStep{ID: cell, Change: SkipMessage}, NotFound, "")
+	s.reload()
+	s.do(skip)
+	if got := s.state.StepInfo("l", nil).State; got != Succeeded {
+		t.Errorf("the loop is %v", got)
+	}
+}
+
+func TestLoopWithoutATaskIsAProblem(t *testing.T) {
+	s := newStepBank(t) // its level does not pass an empty wave
+	s.want(OK, "", &OpenStep{ID: "l", Group: []string{"acct-1", "acct-2"}, Rounds: 1, Task: methodCall("", "", "A.Tick", "")})
+	c := Complete{Status: Success}
+	c.ask("l/1", "acct-1", "acct-3")
+	s.report(s.state.Head("acct-1").ID, c)
+	s.want(OK, "", &Cancel{ID: "l/1"})
+	wantProblem := func(want bool) {
+		t.Helper()
+		if got := s.state.StepInfo("l", nil).Blocked; strings.Contains(got, "no task of round 1 can start") != want {
+			t.Errorf("the problem is %q", got)
+		}
+	}
+	wantProblem(false)
+	s.report(s.state.Head("acct-2").ID, Complete{Status: Success})
+	wantProblem(true)
+	s.want(OK, "", &RaiseLevel{skippedWaves})
+	wantProblem(false)
+}
