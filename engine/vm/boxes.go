@@ -77,6 +77,10 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	if u.escapes || !staysInMemory || len(u.stores) != 1 || u.stores[0].Addr != x {
 		return nil
 	}
+	// A recovered panic returns the variable of a result, perhaps before the store has given it a box.
+	if slices.ContainsFunc(*x.Referrers(), func(in ssa.Instruction) bool { return in.Block() == f.fn.Recover }) {
+		return nil
+	}
 	first := slices.IndexFunc(rest, func(in ssa.Instruction) bool { return slices.Contains(*x.Referrers(), in) })
 	if first < 0 || rest[first] != u.stores[0] {
 		return nil
