@@ -18,6 +18,28 @@ func TestAssumptionsHold(t *testing.T) {
 	}
 }
 
+// A new version of Go fails here until somebody has compared its calls with signature.go and entry.go.
+func TestCallsAreKnown(t *testing.T) {
+	if !usesSignatures {
+		t.Errorf("direct calls work only with %v, so all calls of libraries use package reflect", callVersions)
+	}
+}
+
+func TestUnknownVersionUsesReflect(t *testing.T) {
+	for goVersion, want := range map[string]bool{
+		"go1.26.8": true, "go1.27rc1": true, "go1.26.0 X:jsonv2": true, "go1.99.0": false, "devel +1a2b3c": false,
+	} {
+		if got := isCallVersion(goVersion); got != want {
+			t.Errorf("isCallVersion(%q) is %v", goVersion, got)
+		}
+	}
+	defer func(uses bool) { usesSignatures = uses }(usesSignatures)
+	usesSignatures = false
+	if NewSignature(reflect.TypeFor[func()](), nil, nil) != nil || !callsHold() {
+		t.Error("an unknown version of Go makes direct calls, or is refused")
+	}
+}
+
 // A check can also panic or read invalid memory in another Go version.
 func TestFailedAssumption(t *testing.T) {
 	for subject, holds := range map[string]func() bool{

@@ -29,9 +29,14 @@ func NewWordFuncMaker(t reflect.Type, s *Signature) *FuncMaker {
 }
 
 // wordEntryCode is the address of the machine code with which the function values of
-// NewWordFuncMaker begin, or 0 if the processor has none. The code saves the registers of the
-// processor, and calls enterWithWords.
-var wordEntryCode = wordEntry()
+// NewWordFuncMaker begin, or 0 if the processor or the version of Go has none. The code saves the
+// registers of the processor, and calls enterWithWords.
+var wordEntryCode = func() uintptr {
+	if !usesSignatures {
+		return 0
+	}
+	return wordEntry()
+}()
 
 // enterWithWords executes a call of f from native code. r has the arguments, and receives the results.
 //

@@ -1,8 +1,12 @@
 package rtype
 
 import (
+	"go/version"
 	"math"
 	"reflect"
+	"runtime"
+	"slices"
+	"strings"
 	"unsafe"
 )
 
@@ -11,6 +15,18 @@ import (
 // func(s string, x float64, p *T) uses the first three integer registers and the first
 // floating-point register. The VM splits its values in the same way. So one list of moves, a
 // Signature, turns a call of the VM into a native call.
+
+// callVersions has the versions of Go whose compiler and runtime were compared with this file and
+// with entry.go. A sample call shows which registers a version uses, but it cannot show where the
+// runtime may stop a goroutine. So all other versions make their calls with package reflect.
+var callVersions = []string{"go1.26", "go1.27"}
+
+var usesSignatures = isCallVersion(runtime.Version())
+
+func isCallVersion(goVersion string) bool {
+	release, _, _ := strings.Cut(goVersion, " ")
+	return slices.Contains(callVersions, version.Lang(release))
+}
 
 // The numbers of processor registers that a Signature may use. amd64 and arm64 have at least as many.
 const (
@@ -60,8 +76,12 @@ type processorRegisters struct {
 }
 
 // NewSignature returns the signature of the function type t. It returns nil if compiled code passes
-// an operand in memory, or if the registers of an operand do not match its type.
+// an operand in memory, if the registers of an operand do not match its type, or if callVersions
+// lacks this version of Go.
 func NewSignature(t reflect.Type, args, results []Operand) *Signature {
+	if !usesSignatures {
+		return nil
+	}
 	s := &Signature{}
 	for i, o := range args {
 		if !s.args.addOperand(t.In(i), o) {
@@ -197,6 +217,9 @@ type sampleCall func(a int8, x float32, s []int, c [0]int, z, y, w complex128, v
 
 // callsHold checks that compiled code passes arguments and results as a Signature expects.
 func callsHold() bool {
+	if !usesSignatures {
+		return true
+	}
 	args := []Operand{
 		{Nums: 1}, {Num: 1, Nums: 1}, {Num: 2, Ptrs: 1, Nums: 2}, {},
 		{Num: 4, Nums: 2}, {Num: 6, Nums: 2}, {Num: 8, Nums: 2},
