@@ -73,11 +73,13 @@ func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 		shapes = append(shapes, f.shapeOf(a))
 	}
 	// The method operand emits instructions, so the check uses provisional registers.
-	args, _ := operandsFrom(regs{}, shapes)
+	args, argSize := operandsFrom(regs{}, shapes)
 	results, _ := operandsFrom(dst, f.machine.tupleShapes(fn.Signature.Results()))
 	if rtype.NewSignature(v.Type(), args, results) == nil {
 		return false
 	}
+	// placeCallValues may have put arguments and results into the registers after the frame.
+	f.code.callSize = f.code.callSize.atLeast(argSize).atLeast(f.sizeOf(fn.Signature.Results()))
 	for i, a := range x.Args {
 		args[i] = operandAt(f.operand(a), shapes[i])
 	}
