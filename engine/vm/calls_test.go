@@ -3,6 +3,7 @@ package vm_test
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -82,6 +83,9 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 			allowed: 1,
 		},
 	} {
+		if name == "callback" && runtime.GOARCH != "amd64" {
+			continue // other processors call back with package reflect
+		}
 		t.Run(name, func(t *testing.T) {
 			allocations := func(rounds string) int {
 				src := "package main\n" + c.head + "\nfunc main() { for range " + rounds + " { " + c.body + " } }"
