@@ -49,7 +49,8 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 	var rerun bool
 	var rerunBy string
 	if r.Code == OK {
-		if r = s.stretchesAllow(t, c); r.Code == OK {
+		r = s.stretchesAllow(t, c)
+		if r.Code == OK {
 			rerun, rerunBy, r = s.checkSharing(t, c)
 		}
 		if r.Code == OK && c.Status == Success && !rerun {
