@@ -120,7 +120,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	case x.Refusal != "":
 		v.Problem = fmt.Sprintf("a cell of round %d cannot be submitted: %s", x.Done+1, x.Refusal)
 	case x.FailedRound != 0:
-		v.Problem = fmt.Sprintf("a task has failed or was cancelled in round %d; the namespaces show round %d", x.FailedRound, x.Done)
+		v.Problem = fmt.Sprintf("a task has failed or was cancelled in round %d, and the namespaces show round %d", x.FailedRound, x.Done)
 	case x.Failures == 1:
 		v.Problem = fmt.Sprintf("a task of round %d has failed or was cancelled", x.Done+1)
 	case x.Failures > 1:
