@@ -66,6 +66,10 @@ func TestSampleOfScenarios(t *testing.T) {
 	)
 }
 
+func TestStretches(t *testing.T) {
+	runScenarios(t, sample(t, "stretches"))
+}
+
 func TestLoopsOfALargeGroup(t *testing.T) {
 	sc := sample(t, "loops")
 	sc.contexts = 300

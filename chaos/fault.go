@@ -113,6 +113,8 @@ var faults = map[string]fault{
 	"loop-stencil":             {"kill the client, the leader and all nodes during the loops of a stencil", duringLoops(stencil, killLeader, killAll)},
 	"loop-gradient":            {"kill the client, a follower and the leader during the loops of conjugate gradient", duringLoops(conjugateGradient, killNode, killLeader)},
 	"loop-pagerank":            {"kill the client, most nodes and the leader during the loops of PageRank", duringLoops(pageRank, killMajority, killLeader)},
+	"stretch-cells":            {"kill processes, machines, the leader and the whole farm during a loop of cells with --store-every", duringStretches(stretchCells)},
+	"stretch-methods":          {"like stretch-cells, with the methods of a program", duringStretches(stretchMethods)},
 	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
 	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},
 	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, false)},

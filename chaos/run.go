@@ -86,7 +86,7 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}
 	}
-	if s.deploys {
+	if s.deploys || s.builds {
 		if err := checkPrograms(); err != nil {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}

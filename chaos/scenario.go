@@ -21,7 +21,8 @@ type Scenario struct {
 	contexts      int      // number of namespaces in a loop
 	files         bool     // the machines run programs and commands
 	deploys       bool     // the traffic calls deployed objects; needs files
-	short         bool     // its jobs with files are small
+	builds        bool     // a fault builds a program; needs files
+	short         bool     // its jobs with files are small, and its stretches meet fewer kills
 	smallDisk     bool     // put one node's folder on a small file system
 	fixture       string   // name of an archive with the initial data
 	fromRelease   bool     // the nodes begin with the last release
@@ -112,6 +113,9 @@ func Scenarios() []Scenario {
 		{Name: "loops", About: "nodes and the client die during the loops of a stencil, conjugate gradient and PageRank",
 			Faults:  []string{"loop-stencil", "loop-gradient", "loop-pagerank"},
 			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6},
+		{Name: "stretches", About: "processes, worker machines and nodes die between and during the stores of loops with --store-every",
+			Faults:  []string{"stretch-cells", "stretch-methods"},
+			Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond}, contexts: 6, machines: 2, files: true, builds: true},
 	}
 }
 

@@ -2,7 +2,9 @@ package compat
 
 import (
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/dev/released"
 	"farm/tasks"
@@ -63,4 +65,35 @@ func TestStepRecordsAcrossAnUpgrade(t *testing.T) {
 	m.must(runLoop())
 	m.expect("step0", "n", "6")
 	m.replay()
+}
+
+// runWithStoreEvery runs a loop that counts its rounds in two namespaces.
+func (m *mixed) runWithStoreEvery() (*tasks.StepReport, error) {
+	m.t.Helper()
+	v := m.View("rare0", "rare1")
+	_, err := v.Exec(m.ctx, "n := 0")
+	m.must(err)
+	return v.Step(m.ctx, tasks.Task{Source: "n++"}, tasks.StepOptions{Rounds: 5, StoreEvery: time.Hour})
+}
+
+// checkNoStoreEvery checks that a mixed farm refuses the option, which an old leader would ignore.
+func (m *mixed) checkNoStoreEvery() {
+	m.t.Helper()
+	_, err := m.runWithStoreEvery()
+	if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "needs feature level 10") {
+		m.t.Errorf("a loop with StoreEvery gets the error %v", err)
+	}
+	m.expect("rare0", "n", "0")
+}
+
+// checkStoreEvery checks that the option works after the upgrade.
+func (m *mixed) checkStoreEvery() {
+	m.t.Helper()
+	report, err := m.runWithStoreEvery()
+	m.must(err)
+	if report.Loop.StoreEvery != time.Hour {
+		m.t.Errorf("the loop has forgotten its option: %+v", report.Loop)
+	}
+	m.expect("rare0", "n", "5")
+	m.expect("rare1", "n", "5")
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/released"
+	"farm/internal/work/feature"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/tasks/taskstest/conform"
@@ -99,6 +100,9 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		} else {
 			m.checkTransactions()
 		}
+		if !feature.StoreEvery.In(r.Level) {
+			m.checkNoStoreEvery()
+		}
 		load.compare()
 	}
 	m.passDays(load)
@@ -123,6 +127,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		m.checkNoReturn()
 	}
 	m.checkTransactions()
+	m.checkStoreEvery()
 	load.nextWave()
 	m.secure()
 	load.nextWave()

@@ -246,6 +246,9 @@ func TestFailureDropsTheStretch(t *testing.T) {
 				t.Fatalf("the loop is %+v", x)
 			}
 			s.wantState(x.CellIDs[0], Succeeded) // the results belong to the stored round
+			if _, loops := s.state.StepsIn("c0"); len(loops) != 1 || x.CellIDs[1] != failed.ID {
+				t.Errorf("readers learn of the loops %q, and the cells are %q", loops, x.CellIDs)
+			}
 			s.do(repair(failed.ID))
 			s.do(stretchedLoop(9, false))
 			s.runToEnd()

@@ -20,14 +20,14 @@ func (c choice) has(test string) bool {
 // sizes, long waits, and further builds of farm or of the standard library.
 var gateChoices = map[string]choice{
 	"farm/bench":          {only: []string{"TestInitializationIsCheap"}},
-	"farm/chaos":          {except: []string{"TestHostileCells", "TestLoopsOfALargeGroup"}},
+	"farm/chaos":          {except: []string{"TestHostileCells", "TestLoopsOfALargeGroup", "TestStretches"}},
 	"farm/chaos/features": {except: []string{"TestClocksRecover"}},
 	"farm/chaos/moved":    {only: []string{"TestLostWorkerChangesNothing", "TestTasksSubmitTasks"}},
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestNodeNamesLimits",
+		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestStoreEveryOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
 		"TestScriptStartsAgain", "TestWayBackAfterACommand",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerFindsFarmDev", "TestWorkerMachine",

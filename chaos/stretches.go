@@ -1,0 +1,327 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"farm/tasks"
+)
+
+// The scenario "stretches" runs one loop with --store-every, and kills processes, workers and nodes
+// between its stores and during them. The loop must go on by itself after each kill. Its namespaces
+// must show exactly the stored round, both while it runs ahead and when it has stopped. Finally the
+// loop must reach its last round, although no stretch lives as long as its interval.
+
+const (
+	// With the short interval, stores follow each other. With the long one, a stretch lasts until its
+	// kill, however slow the machine is.
+	shortStretch = 300 * time.Millisecond
+	longStretch  = 24 * time.Hour
+	// stretchRetries lets the loop survive the kill of a process in which one of its tasks runs.
+	stretchRetries = 5
+	// finalRounds is the number of rounds that the loop must finish under constant kills.
+	finalRounds = 8
+)
+
+// stretchKills are the faults in one loop.
+var stretchKills = []faultFunc{killProcesses, restartMachine, killLeader, killFarm}
+
+// stretchRun is one loop of stretchSource.
+type stretchRun struct {
+	x     *run
+	farm  *tasks.Client
+	group *tasks.View
+	task  tasks.Task  // one round, with the ID of the loop
+	seen  *tasks.Loop // the newest known state
+	// Numbers of the states that were compared, and of the kills that came upon a store.
+	compared, killedStores int
+}
+
+// stretchCode returns the tasks that prepare a member and that run one round.
+type stretchCode func(context.Context, *run) (begin, round tasks.Task, err error)
+
+func stretchCells(_ context.Context, x *run) (begin, round tasks.Task, err error) {
+	begin = x.load.withEngine(tasks.Task{Source: stretchCell() + "Begin()"})
+	return begin, tasks.Task{Source: "Round()"}, nil
+}
+
+func stretchMethods(ctx context.Context, x *run) (begin, round tasks.Task, err error) {
+	dir := filepath.Join(x.dir, "part")
+	files := map[string][]byte{"go.mod": []byte("module part\n\ngo 1.26\n"), "part.go": []byte(stretchPackage())}
+	if err := writeFiles(dir, files); err != nil {
+		return begin, round, err
+	}
+	program, err := x.load.clients[0].Build(ctx, dir, tasks.BuildOptions{})
+	if err != nil {
+		return begin, round, fmt.Errorf("scenario %s cannot build its program: %w", x.scenario.Name, err)
+	}
+	return program.Method("Part.Begin"), program.Method("Part.Round"), nil
+}
+
+// duringStretches returns the fault that runs the loop with some code.
+func duringStretches(code stretchCode) faultFunc {
+	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+		s, err := prepareStretches(ctx, x, code)
+		if err != nil {
+			return "", err
+		}
+		for _, kill := range stretchKills {
+			if err := s.survive(ctx, kill, r); err != nil {
+				return "", err
+			}
+		}
+		if err := s.finishUnderKills(ctx, r); err != nil {
+			return "", err
+		}
+		if s.seen.Losses == 0 {
+			return "", errors.New("no kill has cost the loop a stretch")
+		}
+		x.checked("loop %s: %d stored states have one round in all members, the bits of one process, "+
+			"and the sum of the transfers", s.task.ID, s.compared)
+		return fmt.Sprintf("%d losses in %d rounds; %d kills came upon a store", s.seen.Losses, s.seen.Done, s.killedStores), nil
+	}
+}
+
+func prepareStretches(ctx context.Context, x *run, code stretchCode) (*stretchRun, error) {
+	begin, round, err := code(ctx, x)
+	if err != nil {
+		return nil, err
+	}
+	s := &stretchRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}}
+	s.task.ID, s.task.Retries = fmt.Sprint("stretch", x.lastNumber.Add(1)), stretchRetries
+	if s.group, err = s.farm.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, x.scenario.contexts)); err != nil {
+		return nil, err
+	}
+	_, err = s.group.WithMessages().Run(ctx, begin)
+	return s, err
+}
+
+// start starts or continues the loop.
+func (s *stretchRun) start(ctx context.Context, rounds int, every time.Duration) error {
+	_, err := s.group.Step(ctx, s.task, tasks.StepOptions{Rounds: rounds, StoreEvery: every, Detach: true})
+	return err
+}
+
+// isAhead reports whether a loop runs on drafts. An ordinary round is only one ahead of the stored one.
+func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
+
+// survive lets the loop meet a kill between two stores, and one during a store. It then stops the loop.
+// A short scenario has only one of the two kills.
+func (s *stretchRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
+	moments := []func(context.Context) error{s.compareAhead, s.awaitStore}
+	r.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })
+	if s.x.scenario.short {
+		moments = moments[:1]
+	}
+	for _, awaitMoment := range moments {
+		if err := awaitMoment(ctx); err != nil {
+			return err
+		}
+		if _, err := kill(ctx, s.x, r); err != nil {
+			return err
+		}
+		if err := s.awaitProgress(ctx); err != nil {
+			return err
+		}
+	}
+	if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
+		return err
+	}
+	return s.compareEnd(ctx, tasks.Cancelled)
+}
+
+// finishUnderKills lets the loop run its last rounds, and kills the processes of each stretch.
+func (s *stretchRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
+	if err := s.start(ctx, s.seen.Done+finalRounds, longStretch); err != nil {
+		return err
+	}
+	for killedAfter := -1; ; killedAfter = s.seen.Done {
+		isDue := func(l *tasks.Loop) bool { return l.State == tasks.Succeeded || isAhead(l) && l.Done > killedAfter }
+		if err := s.await(ctx, "begins a stretch or ends", isDue); err != nil {
+			return err
+		}
+		if s.seen.State == tasks.Succeeded {
+			return s.compareEnd(ctx, tasks.Succeeded)
+		}
+		if _, err := killProcesses(ctx, s.x, r); err != nil {
+			return err
+		}
+	}
+}
+
+// look updates seen, and reports whether the farm has answered.
+func (s *stretchRun) look(ctx context.Context) bool {
+	l, err := s.farm.Loop(ctx, s.task.ID)
+	if err != nil {
+		return false
+	}
+	if l.Done < s.seen.Done {
+		s.x.violate(promiseDurable, "loop %s had stored round %d, and now shows round %d", l.ID, s.seen.Done, l.Done)
+	}
+	s.seen = l
+	return true
+}
+
+// await waits until the loop has some state. A loop that fails or stands still breaks a promise.
+func (s *stretchRun) await(ctx context.Context, what string, isReached func(*tasks.Loop) bool) error {
+	err := s.x.waitUntil(ctx, "the loop "+what, func() bool {
+		return s.look(ctx) && (s.seen.State == tasks.Failed || isReached(s.seen))
+	})
+	if s.seen.State == tasks.Failed {
+		err = s.seen.Err()
+	}
+	if err != nil && ctx.Err() == nil {
+		s.x.violate(promiseLive, "%v: %+v", err, *s.seen)
+	}
+	return err
+}
+
+// awaitProgress waits until the loop has finished a round that it began after this call.
+func (s *stretchRun) awaitProgress(ctx context.Context) error {
+	if err := s.await(ctx, "answers", func(*tasks.Loop) bool { return true }); err != nil {
+		return err
+	}
+	lowest := s.seen.RunningRound // it falls when the farm notices a loss
+	return s.await(ctx, "goes on", func(l *tasks.Loop) bool {
+		lowest = min(lowest, l.RunningRound)
+		return l.RunningRound > lowest+1
+	})
+}
+
+// awaitStore lets the loop store often, and waits for a store. That can be shorter than a pause of
+// waitUntil, so the wait also ends after some missed stores.
+func (s *stretchRun) awaitStore(ctx context.Context) error {
+	if err := s.start(ctx, endlessRounds, shortStretch); err != nil {
+		return err
+	}
+	const maxMissed = 4
+	missed, done := 0, s.seen.Done
+	err := s.await(ctx, "stores", func(l *tasks.Loop) bool {
+		if l.Done > done {
+			missed++
+		}
+		done = l.Done
+		return l.Storing || missed == maxMissed
+	})
+	if s.seen.Storing {
+		s.killedStores++
+	}
+	return err
+}
+
+// compareAhead lets the loop run ahead of its namespaces, and checks them. A reading counts only if
+// the same stretch was open before and after it.
+func (s *stretchRun) compareAhead(ctx context.Context) error {
+	if err := s.start(ctx, endlessRounds, longStretch); err != nil {
+		return err
+	}
+	return s.await(ctx, "stays ahead of its namespaces while they are read", func(before *tasks.Loop) bool {
+		if !isAhead(before) {
+			return false
+		}
+		parts, err := s.read(ctx)
+		if err != nil || !s.look(ctx) {
+			return false
+		}
+		isSameStretch := isAhead(s.seen) && s.seen.Done == before.Done && s.seen.Losses == before.Losses
+		if isSameStretch {
+			s.compare(parts)
+		}
+		return isSameStretch
+	})
+}
+
+// compareEnd waits until the loop has ended with some state, and checks its namespaces.
+func (s *stretchRun) compareEnd(ctx context.Context, end tasks.State) error {
+	if err := s.await(ctx, "is "+string(end), func(l *tasks.Loop) bool { return l.State == end }); err != nil {
+		return err
+	}
+	parts, err := s.read(ctx)
+	if err == nil {
+		s.compare(parts)
+	}
+	return err
+}
+
+// storedPart has the variables of one member.
+type storedPart struct {
+	x                    []float64
+	done, balance, flaws int
+}
+
+// read returns the variables of all members.
+func (s *stretchRun) read(ctx context.Context) ([]storedPart, error) {
+	parts := make([]storedPart, len(s.group.Names()))
+	for i, name := range s.group.Names() {
+		p := &parts[i]
+		for variable, to := range map[string]any{"X": &p.x, "Done": &p.done, "Balance": &p.balance, "Flaws": &p.flaws} {
+			if err := s.farm.Namespace(name).Get(ctx, variable, to); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return parts, nil
+}
+
+// compare checks that the members show the stored round of seen.
+func (s *stretchRun) compare(parts []storedPart) {
+	s.compared++
+	id, stored := s.task.ID, s.seen.Done
+	var got []float64
+	sum := 0
+	for i, p := range parts {
+		if p.done != stored || p.flaws > 0 {
+			const text = "loop %s has stored round %d, but member %d shows round %d, and has seen %d wrong states"
+			s.x.violate(promiseOnce, text, id, stored, i, p.done, p.flaws)
+		}
+		got = append(got, p.x...)
+		sum += p.balance
+	}
+	if sum != 0 {
+		s.x.violate(promiseTransaction, "loop %s: after round %d, the transfers have the sum %d", id, stored, sum)
+	}
+	hasSameBits := func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
+	if !slices.EqualFunc(got, stencilAlone(len(parts)*blockWidth, stored), hasSameBits) {
+		s.x.violate(promiseOutcome, "loop %s: after round %d, the stencil differs from the result of one process", id, stored)
+	}
+}
+
+// killProcesses kills all processes in which the nodes and machines run code.
+func killProcesses(_ context.Context, x *run, _ *rand.Rand) (string, error) {
+	var victims []int
+	for _, n := range x.cluster.running() {
+		victims = append(victims, childProcesses(n.proc.pid())...)
+	}
+	for _, m := range x.cluster.runningMachines() {
+		victims = append(victims, childProcesses(m.proc.pid())...)
+	}
+	x.childrenKilled.Add(int64(len(victims)))
+	for _, pid := range victims {
+		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("killed %d processes", len(victims)), nil
+}
+
+// killFarm kills all machines and all nodes, so that no draft is left, and starts them again.
+func killFarm(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	machines := x.cluster.runningMachines()
+	for _, m := range machines {
+		if err := x.endMachine(ctx, m, syscall.SIGKILL); err != nil {
+			return "", err
+		}
+	}
+	evidence, err := killAll(ctx, x, r)
+	for _, m := range machines {
+		err = errors.Join(err, x.cluster.spawnMachine(m.name))
+	}
+	return evidence, err
+}

@@ -1,0 +1,92 @@
+package chaos
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// stretchSource is the program of the scenario "stretches". Its gap is blockWidth.
+//
+// Each round advances the stencil of stencilAlone, and moves a random amount to a random member. The
+// stencil would give the right result even if a store mixed two attempts of a round, but the
+// balances would then lose their sum of zero. The ballast is large enough to travel in chunks.
+//
+// A task that sees a wrong state counts a flaw. After a panic, a retry would hide that state.
+const stretchSource = `import ("farm"; "math/rand")
+
+const width, stride = %d, 4096
+
+type Part struct {
+	X, Ballast           []float64
+	Left, Right          float64
+	Done, Balance, Flaws int
+}
+
+func (p *Part) Begin() {
+	_, me := farm.Group()
+	p.X, p.Ballast = make([]float64, width), make([]float64, 40*stride)
+	for i := range p.X {
+		p.X[i] = 1 / float64(1+(me*width+i)*7919%%101)
+	}
+	for i := range p.Ballast {
+		p.Ballast[i] = float64(i)
+	}
+	p.exchange()
+}
+
+func (p *Part) Round() {
+	for i := 0; i < len(p.Ballast); i += stride {
+		p.expect(p.Ballast[i] == float64(i+p.Done))
+		p.Ballast[i]++
+	}
+	p.Done++
+	p.expect(p.Done == farm.Round())
+	old := append(append([]float64{p.Left}, p.X...), p.Right)
+	for i := range p.X {
+		p.X[i] = (old[i] + old[i+1] + old[i+2]) / 3
+	}
+	p.exchange()
+
+	names, _ := farm.Group()
+	amount, receiver := rand.Intn(1<<40), names[rand.Intn(len(names))]
+	p.Balance -= amount
+	farm.To(receiver).Send((*Part).Receive, amount, p.Done)
+}
+
+func (p *Part) exchange() {
+	names, me := farm.Group()
+	if me > 0 {
+		farm.To(names[me-1]).Send((*Part).SetRight, p.X[0])
+	}
+	if me < len(names)-1 {
+		farm.To(names[me+1]).Send((*Part).SetLeft, p.X[width-1])
+	}
+}
+
+func (p *Part) expect(isRight bool) {
+	if !isRight {
+		p.Flaws++
+	}
+}
+
+func (p *Part) SetLeft(v float64)  { p.Left = v }
+func (p *Part) SetRight(v float64) { p.Right = v }
+
+func (p *Part) Receive(amount, round int) {
+	p.expect(round == p.Done)
+	p.Balance += amount
+}
+`
+
+// stretchPackage returns stretchSource as the file of a package.
+func stretchPackage() string { return "package part\n\n" + fmt.Sprintf(stretchSource, blockWidth) }
+
+// stretchCell returns stretchSource as a cell, with variables and functions in place of the fields
+// and methods.
+func stretchCell() string {
+	cell := fmt.Sprintf(stretchSource, blockWidth)
+	cell = regexp.MustCompile(`(?s)type Part struct \{(.*?)\}`).ReplaceAllString(cell, "var ($1)")
+	cell = regexp.MustCompile(`farm\.To\((.*)\)\.Send\(\(\*Part\)\.(\w+)`).ReplaceAllString(cell, `farm.Send($1, "$2"`)
+	return strings.NewReplacer("(p *Part) ", "", "p.", "").Replace(cell)
+}
