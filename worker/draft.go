@@ -110,19 +110,20 @@ func (e *cellExecutor) retireAbandoned(now time.Time) {
 	}
 }
 
-// lossOf returns an error if an attempt in a stretch has ended in a way for which its task may not
-// be to blame. The loop then repeats its rounds, and an ordinary round decides.
+// lossOf returns an error if an attempt in a loop with stretches has ended in a way for which its
+// task may not be to blame. The loop then repeats its rounds, and an ordinary round decides.
 func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	a := cr.attempt
 	hasSucceeded := succeededInChild(res) && !res.exceeded
-	if !a.InStretch() || res.unsent || hasSucceeded {
+	mayRepeat := a.InStretch() || a.Assign.Step.GetMayRepeat()
+	if !mayRepeat || res.unsent || hasSucceeded {
 		return nil
 	}
 	f := e.failureOf(a, res)
 	isKilled := res.death != nil && res.death.Killed() && !res.exceeded
 	switch {
 	case isKilled && res.interruption == subprocess.NotInterrupted:
-		return runner.DraftLost(runner.KeeperKilled)
+		return a.KilledInLoop(f)
 	case cr.request.kind == encodeDraft:
 		return runner.DraftLost(runner.KeeperFailed + f.Text())
 	case cr.inKeeper && f.Kind == outcome.Memory:

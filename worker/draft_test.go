@@ -157,3 +157,22 @@ func TestForgottenDraftEndsItsChild(t *testing.T) {
 	s.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: "a"}})
 	s.awaitStats("the end of the keeper", func(st Stats) bool { return st.Died == 1 })
 }
+
+func TestKillInAnOrdinaryRound(t *testing.T) {
+	s := startStretch(t, func(*Setup) {})
+	for mayRepeat, want := range map[bool]api.Ending{false: api.Ending_FAILURE, true: api.Ending_DISTURBED} {
+		task := fmt.Sprint(mayRepeat)
+		in := s.inNamespace(task, 1, task, `import "farm"; farm.Progress(1, 1); for {}`, loadOf(0, 0))
+		in.GetAssign().Step, in.GetAssign().MayBlameWorker = &api.StepPlace{MayRepeat: mayRepeat}, true
+		s.send(in)
+		s.awaitHeld(task) // it only waits for the progress
+		s.eachChild(func(c *child) {
+			if c.busy {
+				_ = c.process.cmd.Process.Kill() // the report shows a failure to kill
+			}
+		})
+		if c := s.report(task, 1); c.Ending != want {
+			t.Errorf("with MayRepeat %v, the report is %v", mayRepeat, c)
+		}
+	}
+}

@@ -55,7 +55,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	}
 	e.release(c, res)
 	// The attempt must not fail because the child had died while it was idle, or must encode first.
-	hasNotRun := res.unsent || cr.inKeeper && res.asksToEncode()
+	hasNotRun := res.unsent || (cr.inKeeper && res.asksToEncode())
 	switch {
 	case hasEncoded:
 		c.passOnEncoded(report.Changes)

@@ -92,7 +92,7 @@ func (e *cellExecutor) chooseChecker() (best *child) {
 		if c.busy || c.keeps { // a check can end its child
 			continue
 		}
-		if best == nil || best.namespace != nil && c.namespace == nil {
+		if best == nil || (best.namespace != nil && c.namespace == nil) {
 			best = c
 		}
 	}

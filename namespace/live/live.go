@@ -376,7 +376,7 @@ func (t *tx) cleanUp(failed bool) {
 	if t.run.Discard || failed {
 		t.releaseInvalid()
 	}
-	if failed && t.broken || t.inst.eng.Broken() {
+	if (failed && t.broken) || t.inst.eng.Broken() {
 		l.closeInstance(t.inst)
 	}
 	if failed && l.draft != nil {

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -138,9 +139,9 @@ func (x *execution) encodeDraft() error {
 // the loop repeats its rounds after a fault that an ordinary round would not have had.
 func (x *execution) asLoss(f *outcome.Failure, err error) error {
 	switch {
-	case x.method == nil || !x.attempt.InStretch() || f == nil || x.ctx.Err() != nil:
+	case x.method == nil || f == nil || x.ctx.Err() != nil:
 	case x.process != nil && x.process.killed:
-		return runner.DraftLost(runner.KeeperKilled)
+		return cmp.Or(err, x.attempt.KilledInLoop(f))
 	case x.method.hasKeeper && f.Kind == outcome.Memory:
 		return runner.DraftLost(runner.KeeperOutgrown)
 	}

@@ -1,6 +1,9 @@
 package runner
 
-import "farm/internal/run/agent/attempts"
+import (
+	"farm/internal/run/agent/attempts"
+	"farm/worker/internal/outcome"
+)
 
 // draftLostError is the reason why the draft of a namespace cannot continue. Neither the task nor
 // the worker is to blame, so ReportError ends the attempt as DRAFT_LOST.
@@ -14,11 +17,23 @@ func DraftLost(cause string) error { return draftLostError(cause) }
 // Causes of a loss that all executors share.
 const (
 	KeeperEnded    = "the process with the rounds since the last store has ended"
-	KeeperKilled   = "the process of the task was killed"
 	KeeperOutgrown = "the rounds since the last store have outgrown the memory of their process"
 	KeeperEvicted  = "the worker has needed the memory of the process with the rounds since the last store"
 	KeeperFailed   = "the variables cannot be stored: "
 )
+
+// KilledInLoop returns the error for an attempt whose process was killed, or nil if the task must
+// fail with f. A loop with stretches survives kills in its ordinary rounds too. But the task can
+// cause them, for example by exhausting the machine, so they are doubtful faults and have a limit.
+func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
+	switch {
+	case r.InStretch():
+		return DraftLost("the process of the task was killed")
+	case r.Assign.Step.GetMayRepeat():
+		return courseError{TaskError{f}, doubtful}
+	}
+	return nil
+}
 
 // Encoded is like Unstart, after the keeper of the attempt's draft has encoded its changes in place
 // of running the attempt. It also accepts an attempt that was discarded meanwhile.

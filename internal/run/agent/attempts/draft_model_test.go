@@ -106,7 +106,8 @@ func (m *draftModel) send(a *api.Assign) {
 
 func (m *draftModel) assignTask() {
 	last := len(m.assigned) - 1
-	if m.staged || last > 1 || last >= 0 && m.assigned[last].Step.Stores {
+	isStoring := m.staged || (last >= 0 && m.assigned[last].Step.Stores)
+	if isStoring || last > 1 {
 		return
 	}
 	if m.stretch == 0 && last < 0 && m.rnd.IntN(2) == 0 {
@@ -210,7 +211,8 @@ func (m *draftModel) reconnect() {
 func (m *draftModel) work() {
 	a := m.running
 	if a == nil {
-		if m.running = m.tracker.Next(); m.running != nil {
+		m.running = m.tracker.Next()
+		if m.running != nil {
 			m.tracker.Start(m.running, m, time.Time{})
 		}
 		return
