@@ -251,8 +251,11 @@ func TestGeneratedStretches(t *testing.T) {
 		if len(h.faults) > 0 {
 			t.Fatal(p.explain(NewestLevel, h.faults[0].kind))
 		}
-		w := h.promises[len(h.promises)-1].(*stretchWatch)
-		stored, lost = stored+w.stored, lost+w.lost
+		for _, x := range h.promises {
+			if w, ok := x.(*stretchWatch); ok {
+				stored, lost = stored+w.stored, lost+w.lost
+			}
+		}
 	}
 	t.Logf("%d stretches were stored, and %d lost", stored, lost)
 	if stored == 0 || lost == 0 {
