@@ -143,7 +143,7 @@ func (s *stretchRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	for killedAfter := -1; ; killedAfter = s.seen.Done {
-		isDue := func(l *tasks.Loop) bool { return l.State == tasks.Succeeded || isAhead(l) && l.Done > killedAfter }
+		isDue := func(l *tasks.Loop) bool { return l.State == tasks.Succeeded || (isAhead(l) && l.Done > killedAfter) }
 		if err := s.await(ctx, "begins a stretch or ends", isDue); err != nil {
 			return err
 		}
