@@ -68,5 +68,5 @@ var gateChoices = map[string]choice{
 	"farm/replica/apiconv":         {except: []string{"TestBrokenFoldGivesUp"}},
 	"farm/replica/consensus":       {except: []string{"TestLargeLog"}},
 	"farm/worker":                  {except: []string{"TestBombs", "TestSignalsToAllProcessesInAnyOrder"}},
-	"farm/worker/internal/program": {only: []string{"TestCheckpoints", "TestConformanceOfValues", "TestGeneratedStretchesOfMethods", "TestOnlyAutomaticBatchesYield", "TestSubtasks", "TestReadThatWritesLeavesNoTrace", "TestReadsBesideCallsAreLinearizable", "TestAbandonedReadsEndAndAreAProblem", "TestReadAfterAChangeUsesTheFieldsOfTheCall"}},
+	"farm/worker/internal/program": {only: []string{"TestCheckpoints", "TestConformanceOfValues", "TestGeneratedStretchesOfMethods", "TestOnlyAutomaticBatchesYield", "TestSubtasks", "TestReadThatWritesLeavesNoTrace", "TestReadsBesideCallsAreLinearizable", "TestAbandonedReadsEndAndAreAProblem", "TestReadAfterAChangeUsesTheFieldsOfTheCall", "TestChangeEmptiesTheCacheOfReads"}},
 }

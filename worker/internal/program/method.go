@@ -214,6 +214,7 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 		return frame.ErrInvalid
 	}
 	m := c.method
+	c.receiver.lendable = resp.Lendable
 	m.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
 	m.removes = m.removes && m.succeeded
 	m.kept = c.request.Method.Keep && m.succeeded && !resp.Spent
@@ -300,7 +301,7 @@ func (x *execution) misleads(report attempts.Report) bool {
 // settle records the namespace of a process after the end of its attempt. applied reports whether the namespace has taken
 // the report. The caller must hold the lock.
 func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
-	r.namespace = ns
+	r.namespace, ns.ReadsApart = ns, !r.lendable
 	if m.succeeded {
 		r.binding = schema.Binding{Types: r.binding.Types}
 		r.bound, r.declarations = applied, ns.DeclarationsHash

@@ -35,6 +35,8 @@ type object struct {
 	name   string // of the struct
 	costly bool   // see costlyLoad
 
+	lendable bool // protocol.Response.Lendable of its last call or read
+
 	// The agent's lock guards these fields. They are valid between calls.
 	home   *process
 	bytes  int64

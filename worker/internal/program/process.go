@@ -90,7 +90,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true, ReadsWhole: true, Memory: x.memory}
+		ExactReplies: true, ReadsWhole: true, Memory: x.memory, Borrows: true}
 	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{

@@ -18,6 +18,10 @@ import (
 // the calls, it uses their object in a shared process. Otherwise the copy has an object of its own. A
 // large copy has the identity of its namespace, and so gets the process of the calls. Nothing that the
 // process sends changes receiver.held.
+//
+// The reads of a small object never share a cache with its calls. A cache that only reads use is
+// right without any code to empty it, because each change makes the reads decode their fields again.
+// On shared fields it would outlast the change, and give old answers.
 
 const (
 	// readGrace is the time for which the method of a discarded read can run.
@@ -28,7 +32,7 @@ const (
 
 // objectKey returns the namespace whose object the attempt uses. The caller must hold the lock.
 func (x *execution) objectKey() *attempts.CachedNamespace {
-	if lender := x.attempt.Lender; lender != nil && lender.Items != nil {
+	if lender := x.attempt.Lender; lender != nil && lender.Items != nil && !lender.ReadsApart {
 		return lender
 	}
 	return x.attempt.Namespace
@@ -121,6 +125,9 @@ func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
 // settleRead is settle after a read. The caller must hold the lock.
 func (x *execution) settleRead(r *receiver) {
 	m, copied := x.method, x.attempt.Namespace
+	if lender := x.attempt.Lender; lender != nil && !r.lendable { // no call has run with this code yet
+		lender.ReadsApart = true
+	}
 	// The process of a large object ends with its namespace, which outlasts the copy.
 	hasNamespace := r.namespace != nil && r.namespace.Items != nil
 	switch isSmall := copied.ItemBytes <= maxSharedBytes; {

@@ -192,7 +192,7 @@ func TestReadsAndCallsDoNotWaitForEachOther(t *testing.T) {
 	d.look("a", 2)
 }
 
-// The cache Looks would begin again if the read decoded the object.
+// The count Looks would begin again if the read decoded the object.
 func TestReadAfterAChangeUsesTheFieldsOfTheCall(t *testing.T) {
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	for _, size := range []int{2 * kinds.TinyObjectBytes, kinds.SmallObjectBytes * 3 / 4, 2 * kinds.SmallObjectBytes} {
@@ -202,6 +202,21 @@ func TestReadAfterAChangeUsesTheFieldsOfTheCall(t *testing.T) {
 			if read := d.look(name, n); call.Looks != 2*n-1 || read.Looks != 2*n {
 				t.Errorf("with %d bytes, call %d sees %+v, and its read %+v", size, n, call, read)
 			}
+		}
+	}
+}
+
+func TestChangeEmptiesTheCacheOfReads(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, receiver := range []string{"Tally", "Ledger"} {
+		for size := 2 * kinds.TinyObjectBytes; size < 2*kinds.TinyObjectBytes+4; size++ {
+			d.must(d.finish(d.task(receiver, receiver+".Put", size)).Err())
+			info, err := d.ReadObject(t.Context(), d.task(receiver, receiver+".Size"))
+			d.must(err)
+			if string(info.Value) != fmt.Sprint(size) {
+				t.Errorf("a read of %s gets the size %s, want %d", receiver, info.Value, size)
+			}
+			d.must(d.finish(d.task(receiver, receiver+".Size")).Err()) // fills the cache of the calls
 		}
 	}
 }

@@ -29,6 +29,8 @@ type CachedNamespace struct {
 	LastUse          uint64  // for an executor that numbers its attempts; 0 before the first one
 	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it after the removal. It can be nil.
 	OnRemove func(*CachedNamespace)
+	// ReadsApart is set by the executor if the reads of a small object must not use the fields of its calls.
+	ReadsApart bool
 
 	missing      map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
 	loads        map[string]variableLoad    // by the keys of large variables

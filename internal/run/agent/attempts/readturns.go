@@ -21,6 +21,7 @@ import (
 // take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the reads
 // run apart for a while: on fields of their own, beside the calls and beside each other. They also
 // do so if they crowd on a version that has lasted long, because one decoding then serves many.
+// The reads of a small object with a cache always run apart, see CachedNamespace.ReadsApart.
 //
 // Turns only save memory and time. A read on any other process would give the same answer.
 
@@ -60,7 +61,8 @@ func (t *Tracker) takesTurns(c *readCopy) bool {
 	if c.size() <= kinds.TinyObjectBytes || t.now.Before(c.apartUntil) {
 		return false
 	}
-	if ns := t.namespaces[c.Name]; ns != nil && ns.draft != nil { // the fields of the calls are not the committed ones
+	// With a draft, the fields of the calls are not the committed ones.
+	if ns := t.namespaces[c.Name]; ns != nil && (ns.draft != nil || ns.ReadsApart) {
 		return false
 	}
 	isCrowded := c.active+len(c.waiting) > 1

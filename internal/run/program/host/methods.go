@@ -92,6 +92,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		r = object.storeAfter(r)
 	}
 	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
+	resp.Lendable = setting.Borrows && req.Method.Object != 0 && !object.hasCaches()
 	object.measure()
 	dirty := s.checkFolder(task, true)
 	resp.Spent = !quiet || s.leftBehind(dirty, true)

@@ -65,3 +65,13 @@ func (s *state) reportChanges() bool {
 	}
 	return len(names) > 0
 }
+
+// hasCaches reports whether the receiver or a struct in its fields has a field that is never stored.
+func (s *state) hasCaches() bool {
+	for f := range s.Pointer.Type().Elem().Fields() {
+		if f.Tag.Get("farm") == "-" && f.Type.Size() > 0 { // a removed field has no size
+			return true
+		}
+	}
+	return !s.ClearCaches() // it has nothing to clear here, and knows the nested structs
+}

@@ -112,17 +112,20 @@ type Setting struct {
 	ReadsWhole bool
 	// Memory has the bytes for each task. It is 0 unless the worker knows FramePhase.
 	Memory int64
+	// Borrows reports whether the worker reads Response.Lendable.
+	Borrows bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
+		&s.Borrows)
 	return s, n >= required
 }
 
@@ -284,6 +287,9 @@ type Response struct {
 	// Answer reports whether the error of a method is for its caller: the method has returned it, or the arguments do not
 	// fit. It needs Method.Answers.
 	Answer bool
+	// Lendable reports whether the receiver of a method has only stored fields, so that reads and
+	// calls can share it. It needs Setting.Borrows. The programs of earlier releases never set it.
+	Lendable bool
 }
 
 // Append appends the body of the frame.
@@ -294,10 +300,13 @@ func (r *Response) Append(b []byte) []byte {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
 	}
-	if r.Lingering || r.Answer { // an earlier worker refuses further fields
+	if r.Lingering || r.Answer || r.Lendable { // an earlier worker refuses further fields
 		b = wire.AppendBool(b, r.Lingering)
 	}
-	if r.Answer {
+	if r.Answer || r.Lendable {
+		b = wire.AppendBool(b, r.Answer)
+	}
+	if r.Lendable {
 		b = wire.AppendBool(b, true)
 	}
 	return b
@@ -317,5 +326,6 @@ func ReadResponse(body []byte, most int) (*Response, error) {
 	}
 	r.Lingering = len(in.Rest()) > 0 && in.Bool()
 	r.Answer = len(in.Rest()) > 0 && in.Bool()
+	r.Lendable = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }

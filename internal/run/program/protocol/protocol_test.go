@@ -23,19 +23,18 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got := hex.EncodeToString(resp.Append(nil)); got != "09017201740100020101310165016d0178" {
 		t.Errorf("response: %s", got)
 	}
-	if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
-		t.Errorf("%+v, %v", got, err)
-	}
-	resp.Lingering = true
-	if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
-		t.Errorf("%+v, %v", got, err)
+	for flags := range 8 {
+		resp.Lingering, resp.Answer, resp.Lendable = flags&1 != 0, flags&2 != 0, flags&4 != 0
+		if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
+			t.Errorf("%+v, %v", got, err)
+		}
 	}
 	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
 	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true,
-		ReadsWhole: true, Memory: 9}
-	const text = "true 8 true true true true true true 9"
+		ReadsWhole: true, Memory: 9, Borrows: true}
+	const text = "true 8 true true true true true true 9 true"
 	if got, ok := ParseSetting(text + " later"); !ok || got != setting {
 		t.Errorf("the setting of a later worker: %+v, %v", got, ok)
 	}

@@ -3,6 +3,7 @@ package reads
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -10,10 +11,13 @@ import (
 )
 
 type Shelf struct {
-	N     int32
-	Data  []byte
-	looks int `farm:"-"`
+	N    int32
+	Data []byte
 }
+
+// looks counts by the address of Data, so decoding begins a new count. A cache in Shelf would keep
+// its reads from using the fields of its calls.
+var looks = map[string]int{}
 
 type Sight struct{ N, Size, First, Looks, Process int }
 
@@ -31,8 +35,9 @@ func (s *Shelf) Put(size int) Sight {
 
 //farm:read
 func (s *Shelf) Look() Sight {
-	s.looks++
-	out := Sight{N: int(s.N), Size: len(s.Data), Looks: s.looks, Process: os.Getpid()}
+	key := fmt.Sprintf("%s %p", farm.Namespace(), s.Data)
+	looks[key]++
+	out := Sight{N: int(s.N), Size: len(s.Data), Looks: looks[key], Process: os.Getpid()}
 	if len(s.Data) > 0 {
 		out.First = int(s.Data[0])
 	}
@@ -74,3 +79,27 @@ func (s *Shelf) Do(deed string) error {
 }
 
 func (s *Shelf) Hear(farm.Reply[Sight]) {}
+
+// Tally has a cache that Put does not empty.
+type Tally struct {
+	Data []byte
+	size int `farm:"-"`
+}
+
+func (t *Tally) Put(size int) { t.Data = make([]byte, size) }
+
+//farm:read
+func (t *Tally) Size() int {
+	if t.size == 0 {
+		t.size = len(t.Data)
+	}
+	return t.size
+}
+
+// Ledger is Tally with a nested cache.
+type Ledger struct{ Page Tally }
+
+func (l *Ledger) Put(size int) { l.Page.Put(size) }
+
+//farm:read
+func (l *Ledger) Size() int { return l.Page.Size() }
