@@ -64,12 +64,12 @@ func TestSourcesInAMixedFarm(t *testing.T) {
 	m.upgradeAll()
 	run("call --id fee.run-9 plan-9 Charge", false, "declined")
 	run("submit -c panic(1)", false, "panic")
-	run("status", true, "4 tasks are from an older client or feature level")
+	run("task list --state unheard", true, " 4 seen: ") // these tasks are from an older feature level
 	run("task remove --all --state unheard", true, "removed 6 tasks")
 	if out, err := m.command(m.old, "submit", "--id", "old-client", "-c", "panic(1)"); err == nil {
 		t.Errorf("the task has not failed: %s", out)
 	}
-	run("status", true, "1 task is from an older client or feature level (newest: old-client)")
+	run("task list --state unheard -o {{.id}}:{{.cautions}}", true, "old-client:[seen]")
 	run("task cancel --source timer", true, "before/1")
 	run("task retry before/1", true, "keeps its start time")
 	run("ns remove plan-9", true, "1 open request: before/2")

@@ -46,8 +46,11 @@ func TestTaskListLeavesOutBatchesOnATerminal(t *testing.T) {
 			t.Errorf("%q: %d lines, want %d", flags, got, want)
 		}
 	}
-	if r := run("", "task list"); strings.Count(r.out, "\t") != 100*8 || r.err != "" {
+	if r := run("", "task list --state succeeded"); strings.Count(r.out, "\t") != 100*8 || r.err != "" {
 		t.Errorf("a pipe gets %+v, want 100 rows of 9 columns", r)
+	}
+	if r := run("", "task list"); strings.Count(r.out, "\t") != 100*9 {
+		t.Errorf("a pipe gets %+v, want 100 rows with a further column for the cautions", r)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestToolsExplainAnObject(t *testing.T) {
 	if !strings.Contains(shown.out, "out of stock") {
 		t.Errorf("standard output lacks the failed message: %q", shown.out)
 	}
-	f.expect("task list --state failed", 0, "out of stock\tOrder.Reserve v1\n")
+	f.expect("task list --state failed", 0, "out of stock\tOrder.Reserve v1\tno-namespace\n")
 	f.expect("ns show order-stock", exitFailed, "out of stock")
 	prints("ns show -o {{.activity.timer_count}} order-17", "1\n")
 	prints("task list --method Order.Reserve -o {{.id}}:{{.method}}:{{.deployment_version}}", "reserve:Order.Reserve:1\n")

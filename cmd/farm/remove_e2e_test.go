@@ -55,7 +55,7 @@ func TestRemoveSucceededTasks(t *testing.T) {
 		}
 	}
 	// A farm that refuses work needs an eighth more than the usual 512 MiB.
-	run("status").printsPart(t, "farm task remove --all --state succeeded --force", "needs 576 MiB to take new work")
+	run("status").printsPart(t, "see what jobs store: farm job list", "needs 576 MiB to take new work")
 	run("task remove --all --state succeeded").prints(t, "usual\n")
 	run("task remove --all --state succeeded --force").prints(t, "charge\n")
 }

@@ -98,7 +98,7 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 			u := killedRun(t, c.level)
 			before := starts(u)
 			u.want(0, `"farm job remove --cancel killed"`, "job", "list")
-			u.want(0, `"farm job wait JOB"`, "status")
+			u.want(0, "See: farm job list", "status")
 			// The tasks of the killed job are older, so they would have had their turn.
 			u.want(0, `"--id killed"`, "run", "--here", "--id", "later", "--", "touch", "open")
 			if n := starts(u); n != before {

@@ -41,11 +41,11 @@ func (s tillShop) wantHearings(since time.Time, want map[string]string) {
 	var unheard []string
 	for _, i := range list(tasks.Unheard) {
 		got[i.ID], unheard = i.Source+" unheard", append(unheard, i.ID)
+		s.equal("doubt about the client of "+i.ID, slices.Contains(i.Cautions, "seen"), i.Job != "")
 	}
 	for id, hearing := range want {
 		s.equal("task "+id, got[id], hearing)
 	}
-	s.equal("doubt about older clients", strings.Contains(s.farm("status").out, "older client"), false)
 	retry := s.farm("task", "retry", "--since", since.Format(time.RFC3339Nano), "--state", "unheard")
 	retry.has(s.T, 0)
 	s.equal("retried tasks", slices.Sorted(strings.FieldsSeq(retry.out)), slices.Sorted(slices.Values(unheard)))
