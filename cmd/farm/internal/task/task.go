@@ -46,7 +46,7 @@ func (a *actions) taskLsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
-			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column is the last one. " +
+			"A list with calls has the column METHOD, with the version that ran. In a pipe, that column follows RESULT, and CAUTIONS comes last. " +
 			"A terminal also gets the column SOURCE, which says why a task exists; --json and -o have it as source. " +
 			"If tasks call handlers, a terminal gets the column HANDLER. " +
 			"If facts speak against the retry of a task, the column CAUTIONS has their codes, which \"farm task show\" explains.\n\n" +
