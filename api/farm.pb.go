@@ -303,7 +303,7 @@ const (
 	ChangeStep_REMOVE      ChangeStep_Change = 4  // forgets a loop
 	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its cells, and the next OpenStep lets them run again. From feature level 10
 	ChangeStep_SKIP        ChangeStep_Change = 41 // id names a failed message, without which its loop continues. From feature level 10
-	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and token; from feature level 10
+	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and options, if the token owns it
 )
 
 // Enum value maps for ChangeStep_Change.
@@ -8247,7 +8247,7 @@ type Outcome struct {
 	Error     *TaskError             `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`     // error of the task, or of the first failed input
 	Results   [][]byte               `protobuf:"bytes,8,rep,name=results,proto3" json:"results,omitempty"` // empty for failed inputs
 	Failed    []*InputError          `protobuf:"bytes,50,rep,name=failed,proto3" json:"failed,omitempty"`
-	FileNames []byte                 `protobuf:"bytes,51,opt,name=file_names,json=fileNames,proto3" json:"file_names,omitempty"` // for a cell of a loop with Complete.files: a hash of the names and kinds in that bundle
+	FileNames []byte                 `protobuf:"bytes,51,opt,name=file_names,json=fileNames,proto3" json:"file_names,omitempty"` // for a task of a step with Complete.files: a hash of the names and kinds in that bundle
 	// For a fold: the results as units of one variable each (docs/develop/format.md). An element is
 	// empty if the JSON contains the complete value. result_type is the Go type of all results if it
 	// is a simple type.
@@ -19813,6 +19813,7 @@ type LoopFiles struct {
 	Round         uint64                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Files         *Manifest              `protobuf:"bytes,3,opt,name=files,proto3" json:"files,omitempty"`
+	Number        uint64                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"` // for JournalQuery.from_bundle
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19866,6 +19867,13 @@ func (x *LoopFiles) GetFiles() *Manifest {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *LoopFiles) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
 }
 
 // ListLoops asks for the running, failed and recently stopped loops.
@@ -22099,11 +22107,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\fR\x04text\"h\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text\"\x80\x01\n" +
 	"\tLoopFiles\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
-	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\v\n" +
+	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"\v\n" +
 	"\tListLoops\"\xa8\n" +
 	"\n" +
 	"\x04Step\x12\x0e\n" +

@@ -38,6 +38,7 @@ var needed = map[string][]string{
 	"the leader shows what a loop keeps of its rounds": {
 		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
 	},
+	"the leader continues a loop by its ID alone":                 {"scheduler.State.RetryOfLoop"},
 	"the leader names --store-every to a loop that mostly stores": {"scheduler.State.LoopWithoutStretches"},
 	"nodes derive the cautions of a task when it is read":         {"scheduler.State.Cautions", "replica/apiconv.Cautions"},
 	"the vm calls native code without reflection, and only package rtype may be unsafe": {

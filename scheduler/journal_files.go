@@ -25,6 +25,7 @@ const (
 
 // JournalBundle has the files that a cell of a loop has created.
 type JournalBundle struct {
+	Number    uint64 // for JournalQuery.FromBundle; only a query sets it
 	Round     uint64
 	Namespace string
 	Files     chunk.Manifest

@@ -89,6 +89,9 @@ func (j *journal) readSeries(v *Journal) {
 		v.SeriesValues = append(v.SeriesValues, string(record[1:]))
 		return true
 	})
+	if newest := j.value; newest.round > 0 && !j.hasPointFor(newest.round) && isNumber([]byte(newest.text)) {
+		v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, newest.round), append(v.SeriesValues, newest.text)
+	}
 }
 
 func (j *journal) readBundles(v *Journal, from uint64) {
@@ -96,14 +99,17 @@ func (j *journal) readBundles(v *Journal, from uint64) {
 	v.NextBundle = j.firstPending
 	size := 0
 	j.rec.Scan(j.key(journalFilesPrefix), j.numberedKey(journalFilesPrefix, from), func(key string, record []byte) bool {
-		switch n := numberInKey(key); {
+		n := numberInKey(key)
+		switch {
 		case n >= j.firstPending:
 			return false
 		case size >= maxJournalPage:
 			v.NextBundle, v.MoreBundles = n, true
 			return false
 		}
-		v.Bundles = append(v.Bundles, readBundleRecord(record))
+		b := readBundleRecord(record)
+		b.Number = n
+		v.Bundles = append(v.Bundles, b)
 		size += len(record) + entryOverhead
 		return true
 	})

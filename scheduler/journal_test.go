@@ -138,11 +138,11 @@ func TestSeriesIsThinned(t *testing.T) {
 	j.save()
 	v := s.journal()
 	for i, round := range v.SeriesRounds {
-		if round%1024 != 1 || v.SeriesValues[i] != fmt.Sprint(round) {
+		if (round%1024 != 1 && round != 1_000_000) || v.SeriesValues[i] != fmt.Sprint(round) {
 			t.Errorf("round %d has the value %s", round, v.SeriesValues[i])
 		}
 	}
-	if len(v.SeriesRounds) != 977 {
+	if len(v.SeriesRounds) != 978 {
 		t.Errorf("the series has %d points", len(v.SeriesRounds))
 	}
 }

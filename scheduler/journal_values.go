@@ -33,6 +33,8 @@ func isNumber(value []byte) bool {
 	return hasStart && isDigit(value[len(value)-1]) && len(value) <= maxNumberBytes
 }
 
+func (j *journal) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
+
 // addValue records a value, which is not empty.
 func (j *journal) addValue(round uint64, value []byte) {
 	for ; j.stride < strideFor(round); j.stride *= 2 {
@@ -41,7 +43,7 @@ func (j *journal) addValue(round uint64, value []byte) {
 		}
 	}
 	j.value = roundValue{round, clipText(value, maxValueBytes)}
-	if (round-1)%j.stride == 0 && isNumber(value) {
+	if j.hasPointFor(round) && isNumber(value) {
 		j.rec.Put(j.numberedKey(journalValuePrefix, round), append([]byte{recordVersion}, value...))
 	}
 }

@@ -31,6 +31,19 @@ type Loop struct {
 	// Warnings name the variables of the loop that other work has overwritten. Below feature level 10, they name the
 	// namespaces that were set, restored or removed.
 	Warnings []string
+	// RoundWarnings has the first occurrence of each warning of the loop's tasks. Like the following
+	// fields, it needs feature level 10.
+	RoundWarnings []string
+	// Value is the newest value of the first namespace's cell, or empty. It is JSON, unless it is cut
+	// after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
+	Value      string
+	ValueRound int
+	// KeepFiles is as in Task. FileBytes is the size of the files that the farm keeps for
+	// Client.LoopFiles, which can lack files of the rounds up to FilesLostRound.
+	KeepFiles      bool
+	FileBytes      int64
+	FilesLostRound int
+
 	// FailedRound is the round in which a failed loop has failed, and otherwise 0. With StoreEvery
 	// it can be far beyond Done, because the failure drops the rounds since the last store.
 	FailedRound int
@@ -55,6 +68,7 @@ func newLoop(x *api.Step) *Loop {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
 	l.readStores(x)
+	l.readJournalFields(x)
 	for _, t := range x.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}
@@ -95,7 +109,7 @@ func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.St
 }
 
 // Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest first.
-// They lack Failed and Warnings. If their groups have several MiB, the older ones also lack their namespaces.
+// They lack Failed, the warnings, the value and the figures of files. If their groups have several MiB, the older ones also lack their namespaces.
 func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 	if hasLoops, err := c.conn.SeemsToHave(ctx, feature.RecordedSteps); !hasLoops {
 		return nil, err
@@ -186,6 +200,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
 	}
 	report.Loop = newLoop(x)
+	report.Notices = append(report.Notices, report.Loop.RoundWarnings...)
 	report.Notices = append(report.Notices, without(report.Loop.Warnings, shown)...)
 	if err != nil {
 		return report, err

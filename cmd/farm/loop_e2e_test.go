@@ -32,6 +32,9 @@ func TestLoopsOnARealFarm(t *testing.T) {
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.stopsAndContinues() })
 	t.Run("stall", func(t *testing.T) { loopFarm{t, dir}.explainsItsWait() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.callsMethods() })
+	t.Run("output", func(t *testing.T) { loopFarm{t, dir}.showsItsRounds() })
+	t.Run("follow", func(t *testing.T) { loopFarm{t, dir}.isFollowed() })
+	t.Run("files", func(t *testing.T) { loopFarm{t, dir}.deliversItsFiles() })
 	t.Run("steps", func(t *testing.T) { loopFarm{t, dir}.warnsAndBroadcasts() })
 }
 
@@ -60,7 +63,6 @@ func turn() int {
 	f.want(0, `"loops":[{"id":"a","state":"failed","namespaces":"a{0..1}","work":"turn()","rounds":3,"done":1,`, "", "status", "--json")
 	f.want(0, "broken", "", "task", "show", "a")
 	f.want(1, "", "broken", "task", "wait", "a")
-	f.want(2, "", "repeat its command", "task", "retry", "a")
 	f.want(0, "a0: 20\na1: 1\n", "loop a has not ended", "get", "a*", "n")
 	f.want(0, "", "", "set", "a1", "bad", "0")
 	f.want(0, "20", "warning: loop a has failed in round 2", "exec", "a0", "n")

@@ -219,6 +219,7 @@ type schema struct {
 // schemas has an entry for every verb with --json.
 var schemas = []schema{
 	{[]string{"submit", "exec", "call", "task list", "task show", "task wait", "task cancel", "task retry", "cron run-now", "logs"}, "One line for each task. `submit --detach` prints only the ID, and so do `task retry` and `task cancel` for many tasks. Only `task show` is sure to print all options of a task, and only it has the fields from `input` on, for programs and commands.", view.TaskJSON{}},
+	{[]string{"logs LOOP"}, "One line for each stream to which a task of the loop has printed, and for each note.", view.LoopTextJSON{}},
 	{[]string{"task remove"}, "The ID of each removed task if the command selects many, otherwise nothing.", view.IDJSON{}},
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON. With `--with-inputs`, also of `farm job results`, each line has these fields.", view.OutcomeJSON{}},
 	{[]string{"run"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the output of each command as a JSON string, or as `{\"base64\": …}` if it is not UTF-8.", nil},

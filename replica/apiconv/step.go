@@ -26,19 +26,23 @@ func stepOperation(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_OpenStep:
 		q := op.OpenStep
-		return stepChange(showStep(q.GetId(), q.GetDetails(), c.By), func(s *scheduler.State) (scheduler.Command, error) {
+		return stepChange(showStep(&api.GetStep{Id: q.GetId(), Details: q.GetDetails()}, c.By), func(s *scheduler.State) (scheduler.Command, error) {
 			return openStep(s, q, c.By)
 		})
 	case *api.Call_ChangeStep:
 		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
 		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT
-		o := stepChange(showStep(id, needsDetails, c.By), func(*scheduler.State) (scheduler.Command, error) {
+		reply := showStep(&api.GetStep{Id: id, Details: needsDetails}, c.By)
+		o := stepChange(reply, func(s *scheduler.State) (scheduler.Command, error) {
+			if change == api.ChangeStep_RESUME {
+				return retryLoop(s, id, c.By)
+			}
 			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
 		})
 		o.Removes = change == api.ChangeStep_REMOVE
 		return o
 	case *api.Call_GetStep:
-		return &Operation{Reply: showStep(op.GetStep.GetId(), op.GetStep.GetDetails(), c.By)}
+		return &Operation{Reply: showStep(op.GetStep, c.By)}
 	case *api.Call_ListLoops:
 		return &Operation{Reply: listLoops(c.By)}
 	}
@@ -86,7 +90,8 @@ func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.Open
 	return c, err
 }
 
-func showStep(id string, details bool, by string) View {
+func showStep(q *api.GetStep, by string) View {
+	id, details := q.GetId(), q.GetDetails()
 	return func(s *scheduler.State) *api.Reply {
 		v, token := &api.Step{}, s.Token(by)
 		if !details {
@@ -99,6 +104,7 @@ func showStep(id string, details bool, by string) View {
 		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
 			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
+		addJournal(v, s, token, q.GetJournal())
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
 	}
 }
@@ -131,6 +137,7 @@ func step(x *scheduler.StepInfo) *api.Step {
 	var work api.Work
 	if proto.Unmarshal(x.Task.Body, &work) == nil {
 		v.Work = text.Clip(cmp.Or(work.Call, work.Source), maxLoopWork)
+		v.KeepsFiles = work.KeepFiles
 	}
 	return v
 }

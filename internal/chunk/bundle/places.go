@@ -31,6 +31,8 @@ type Origin struct {
 	Folder string // its own folder in ConflictFolder and FailedFolder
 	Failed bool   // its files are no results, and belong below FailedFolder
 	Reused bool   // it has the result of an earlier task
+	// Replaces lets its files replace earlier files with their names, as a later round of a loop does.
+	Replaces bool
 }
 
 // Conflict is an entry that cannot have its own name.
@@ -131,8 +133,11 @@ func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
 	case !found:
 		p.claim(o, e, sum)
 		return e.Name
-	case sameName && c.sum == sum:
+	case sameName && c.sum == sum && !o.Replaces:
 		return ""
+	case sameName && o.Replaces:
+		p[e.Name] = claim{owner: o.Text, sum: sum}
+		return e.Name
 	}
 	return d.divert(Conflict{o, e.Name, c.owner})
 }

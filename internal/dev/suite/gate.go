@@ -39,7 +39,7 @@ var gateChoices = map[string]choice{
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
 		"TestStoredReplies", "TestStoredRepliesInABackup", "TestStoredLoops", "TestStoredLoopsInABackup", "TestOpenWorkAcrossAnUpgrade",
 	}},
-	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestRightsOfTheToken", "TestShownCommandsWork"}},
+	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestPageOfALoop", "TestRightsOfTheToken", "TestShownCommandsWork"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm",

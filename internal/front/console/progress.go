@@ -115,9 +115,15 @@ func ProgressText(p *tasks.Progress) string {
 func Bar(done, total int64) string { return fmt.Sprintf("%s %d/%d", Gauge(done, total), done, total) }
 
 // Gauge draws the finished part of a total.
-func Gauge(done, total int64) string {
-	const width = 30
-	full := int(width * done / max(total, 1))
+func Gauge(done, total int64) string { return gauge(done, total, 30) }
+
+// ShortBar is Bar for a line with a long text.
+func ShortBar(done, total int64) string {
+	return fmt.Sprintf("%s %d/%d", gauge(done, total, 10), done, total)
+}
+
+func gauge(done, total int64, width int) string {
+	full := int(int64(width) * done / max(total, 1))
 	full = min(full, width)
 	return fmt.Sprintf("[%s%s]", strings.Repeat("=", full), strings.Repeat(" ", width-full))
 }

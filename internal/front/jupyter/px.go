@@ -11,6 +11,7 @@ import (
 
 	"farm/engine/cell"
 	"farm/internal/front/assist"
+	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/resources"
 	"farm/tasks"
@@ -19,6 +20,7 @@ import (
 // pxOptions are the flags of %%px.
 type pxOptions struct {
 	messages      bool
+	detach        bool // only with rounds
 	id, resume    string
 	retries, cpus int
 	rounds        int // 0 for a plain step
@@ -28,6 +30,7 @@ type pxOptions struct {
 
 func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	f.BoolVar(&o.px.messages, "messages", false, "")
+	f.BoolVar(&o.px.detach, "detach", false, "")
 	f.StringVar(&o.px.id, "id", "", "")
 	f.StringVar(&o.px.resume, "resume", "", "")
 	f.IntVar(&o.px.retries, "retries", 0, "")
@@ -56,6 +59,9 @@ func (r *run) parallel(s step) error {
 		return r.recordChoice(choice)
 	}
 	o := s.options.px
+	if o.detach && o.rounds == 0 {
+		return fmt.Errorf("%w: --detach needs --rounds", tasks.ErrInvalid)
+	}
 	resumed, err := view.Resumed(r.work, r.conn, o.resume)
 	if err != nil {
 		return err
@@ -95,19 +101,14 @@ func (r *run) parallel(s step) error {
 			}
 		},
 	}
+	var news view.LoopNews
 	if o.rounds > 0 { // a typo would leave a failed loop behind
 		task.Source = cell.Replacing(s.code)
 		if err := assist.CheckIn(r.work, r.conn, targets[0], "", task.Source); err != nil {
 			return r.explain(err, targets[0], s.code)
 		}
-		options.Prepare, options.Rounds = nil, o.rounds
-		var news view.LoopNews
-		options.Watch = func(l *tasks.Loop) {
-			for _, text := range news.Next(l) {
-				r.io.Message("%s", text)
-			}
-			bar.set(int64(l.Done), int64(l.Rounds), view.LoopProgress(l))
-		}
+		options.Prepare, options.Rounds, options.Watch = nil, o.rounds, r.watchLoop(bar, &news)
+		options.Detach, options.Cancel = o.detach, !o.detach
 	} else if err := r.warnOfLoop(targets); err != nil {
 		return err
 	}
@@ -115,8 +116,13 @@ func (r *run) parallel(s step) error {
 	if report == nil {
 		return err
 	}
+	report.Notices = news.Untold(report.Notices)
 	r.showNotices(report)
+	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
+		choice = view.Selection(targets)
+	}
 	if err == nil {
+		r.showDetached(o, report, choice)
 		return nil
 	}
 	ofCells := r.forEach(targets, func(i int) error {
@@ -134,10 +140,25 @@ func (r *run) parallel(s step) error {
 	if slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
 		return err
 	}
-	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
-		choice = view.Selection(targets)
-	}
 	return o.withRemedy(err, report, choice)
+}
+
+// watchLoop returns a function that shows the progress and the news of a loop.
+func (r *run) watchLoop(bar *progressBar, news *view.LoopNews) func(*tasks.Loop) {
+	var meter console.RoundMeter
+	return func(l *tasks.Loop) {
+		for _, text := range news.Next(l) {
+			r.io.Message("%s", text)
+		}
+		bar.set(int64(console.RoundsRun(l)), int64(l.Rounds), view.LoopProgress(l, meter.Figures(l, time.Now())))
+	}
+}
+
+// showDetached tells the user how to return to a loop that runs without the notebook.
+func (r *run) showDetached(o pxOptions, report *tasks.StepReport, choice string) {
+	if o.detach && report.Loop.State == tasks.Running {
+		r.out.note("Loop %s runs in the farm. To wait for it, run the cell with this first line:\n%s %s", report.ID, o.firstLine(report), choice)
+	}
 }
 
 // showNotices shows the notices of a step, and the end of a loop that has succeeded.
@@ -150,12 +171,8 @@ func (r *run) showNotices(report *tasks.StepReport) {
 	}
 }
 
-// withRemedy adds to the error of a step where the step has taken effect, and how to complete it.
-func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
-	mayHaveChanged := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
-	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again
-		return err
-	}
+// firstLine returns the magic that returns to a step, without its targets.
+func (o pxOptions) firstLine(report *tasks.StepReport) string {
 	line := "%%px"
 	if o.messages {
 		line += " --messages"
@@ -179,13 +196,22 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	if resume := view.StepResumeValue(report); resume != "" {
 		line += " --resume " + resume
 	}
+	return line
+}
+
+// withRemedy adds to the error of a step where the step has taken effect, and how to complete it.
+func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
+	mayHaveChanged := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
+	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again
+		return err
+	}
 	state, purpose := view.StepOutcome(report), "To complete the step"
 	if report.Loop != nil {
 		state, purpose = view.LoopSummary(report.Loop), "To continue the loop"
 	}
 	e := *describe(err)
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report.Messages.Failed)...)
-	lines = append(lines, state, purpose+", run the cell with this first line:", line+" "+choice)
+	lines = append(lines, state, purpose+", run the cell with this first line:", o.firstLine(report)+" "+choice)
 	e.text = strings.Join(lines, "\n")
 	return &e
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,11 +35,19 @@ type LoopJSON struct {
 	Losses        int     `json:"losses,omitempty" about:"how often the rounds since the last store had to be repeated"`
 	LastLoss      string  `json:"last_loss,omitempty" about:"cause of the newest loss"`
 	StoresBecause string  `json:"stores_because,omitempty" about:"reason why recent rounds were stored before their time"`
+
+	Value          json.RawMessage `json:"value,omitempty" about:"newest value of the first namespace's cell. The status lacks the fields from here on"`
+	ValueShown     string          `json:"value_shown,omitempty" about:"text in place of a value that is long or not finite"`
+	ValueRound     int             `json:"value_round,omitempty" about:"round of that value"`
+	Series         []LoopPointJSON `json:"series,omitempty" about:"that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"`
+	Warnings       []string        `json:"warnings,omitempty" about:"first occurrence of each warning of its tasks"`
+	FileBytes      int64           `json:"file_bytes,omitempty" about:"size of the created files that the farm keeps"`
+	FilesLostRound int             `json:"files_lost_round,omitempty" about:"files of the rounds up to this one can be missing"`
 }
 
 // Loop returns the JSON of a loop.
 func Loop(l *tasks.Loop) LoopJSON {
-	return LoopJSON{
+	j := LoopJSON{
 		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces), Work: l.Work,
 		Rounds: l.Rounds, Done: l.Done, Agreed: l.Agreed, Stopping: l.Stopping,
 		Problem: l.Problem, Started: Time(l.Started), Changed: Time(l.Changed),
@@ -46,6 +55,8 @@ func Loop(l *tasks.Loop) LoopJSON {
 		Storing: l.Storing, Stored: Time(l.Stored),
 		Losses: l.Losses, LastLoss: l.LastLoss, StoresBecause: l.StoresBecause,
 	}
+	j.addJournal(l)
+	return j
 }
 
 // ParseRounds reads the value of --rounds. It refuses 0, which would run a plain step once.
@@ -66,13 +77,15 @@ func ParseStoreEvery(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// LoopProgress returns the text beside the bar of a loop's rounds.
-func LoopProgress(l *tasks.Loop) string {
+// LoopProgress returns the text beside the bar of a loop's rounds. figures can be empty.
+func LoopProgress(l *tasks.Loop, figures string) string {
 	switch {
 	case l.Problem != "":
 		return "rounds; " + l.Problem
 	case l.Stopping:
 		return "rounds; the loop stops after this round"
+	case figures != "":
+		return "rounds, " + figures
 	}
 	return "rounds of loop " + l.ID
 }

@@ -65,6 +65,7 @@ type LoopNews struct {
 	losses   int
 	reasons  map[string]bool // the told values of StoresBecause
 	toldStop bool
+	told     map[string]bool // see Untold
 }
 
 // Next returns the lines for the events since the last call. Losses before the first call are no news.
@@ -85,5 +86,5 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 		n.toldStop = true
 		lines = append(lines, fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound))
 	}
-	return lines
+	return append(lines, n.Untold(l.RoundWarnings)...)
 }

@@ -79,6 +79,7 @@ const (
 	RecordedSteps // steps have records, and the farm can repeat them
 	RoundsInCode  // running code can ask for its round and its group
 
+	LoopJournals   // a loop keeps output, values and files of earlier rounds, and can be retried
 	PausedRestores // a restored farm can begin paused
 	StoreEvery     // a loop can store its variables only now and then
 	KeptFailures   // a job keeps the records of its removed failures
@@ -165,6 +166,7 @@ var table = [count]struct {
 	RecordedSteps: {9, "--rounds (Rounds) needs", "repeat the step in a loop of your own"},
 	RoundsInCode:  {9, "farm.Round, farm.Group and farm.VoteToStop need", ""},
 
+	LoopJournals:   {10, "the output and the retry of a loop need", "repeat the loop's command with its --id"},
 	PausedRestores: {10, "only a paused restore can be unpaused, and that needs", ""},
 	StoreEvery:     {10, "--store-every (StoreEvery) needs", "leave it out"},
 	KeptFailures:   {level: 10},

@@ -92,7 +92,7 @@ func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 
 // collection returns the options for the files of the attempt. The process of a program outlasts its call.
 func (r *Attempt) collection() workdir.Collection {
-	return workdir.Collection{Large: r.Assign.MayKeepLargeFiles, Ended: r.Assign.Kind == string(kinds.Command)}
+	return workdir.Collection{Large: r.Assign.MayKeepLargeFiles, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil}
 }
 
 // Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -30,6 +31,7 @@ type output struct {
 type Collection struct {
 	Large bool // the files can have more than bundle.MaxSmallBytes
 	Ended bool // the call has no process any more, so its files need no copy
+	Named bool // the report gets Outcome.FileNames
 }
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
@@ -38,6 +40,9 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection
 	c := collector{Folder: f, ctx: ctx, ended: how.Ended, index: bundle.Index{Small: !how.Large}}
 	if err := c.list(); err != nil || len(c.found) == 0 {
 		return err
+	}
+	if how.Named {
+		r.Outcome.FileNames = hashOfNames(c.index.Entries())
 	}
 	if c.index.Size() > memoryBytes {
 		return c.spool(r)
@@ -48,6 +53,15 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection
 	}
 	r.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
 	return nil
+}
+
+// hashOfNames lets a loop recognize a bundle that replaces all files of an earlier one.
+func hashOfNames(entries []bundle.Entry) []byte {
+	h := sha256.New()
+	for _, e := range entries {
+		fmt.Fprintf(h, "%t %q\n", e.Kind == bundle.Folder, e.Name)
+	}
+	return h.Sum(nil)[:16]
 }
 
 // Created describes the regular files that calls have created or changed.

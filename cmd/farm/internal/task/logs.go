@@ -26,6 +26,7 @@ func (a *actions) logsCommand() *cli.Command {
 		Name: "logs", Usage: "print the output of a task or namespace", UsageText: "farm logs [-f | --attempt N] ID\nfarm logs [-f] [--limit N] --ns NS",
 		Description: "Write the standard output of the task to standard output, and its standard error to standard error. Ctrl-C ends " +
 			"the command, not the task.\n\n" +
+			"For the ID of a loop, print the latest output of its cells and messages. Each line begins with its round and its namespace.\n\n" +
 			"With --ns, print the output of the latest finished tasks of a namespace, the oldest first. Before each task, a line on standard error " +
 			"has its time, ID, method and outcome. -f then adds each further task when it ends.",
 		Flags: cmdline.ClientFlags(&cli.BoolFlag{Name: "f", Usage: "follow the output until the task ends", Destination: &follow},
@@ -71,7 +72,10 @@ func explainID(ctx context.Context, conn *connect.Connection, id string, err err
 func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, toEnd, asJSON bool) error {
 	i, err := conn.Get(ctx, id)
 	if err != nil {
-		return err
+		if _, err := loopInstead(ctx, conn, id, err); err != nil {
+			return err
+		}
+		return a.loopLogs(ctx, conn, id, toEnd, asJSON)
 	}
 	switch {
 	case asJSON:

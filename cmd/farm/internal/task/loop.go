@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,14 +41,15 @@ const problemPatience = 3 * time.Second
 
 // showRounds shows the progress of a loop on a terminal, until the first call of end. A lasting
 // problem gets a message, which also reaches a log file.
-func (a *actions) showRounds() (watch func(*tasks.Loop), end func()) {
+func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *loopFolder) (watch func(*tasks.Loop), end func()) {
 	var line atomic.Pointer[string]
 	line.Store(new(""))
 	bar := a.io.Progress(func() string { return *line.Load() })
 	var problem, shown string
 	var since time.Time
-	var news view.LoopNews
+	var meter console.RoundMeter
 	watch = func(l *tasks.Loop) {
+		folder.watch(ctx, l)
 		for _, text := range news.Next(l) {
 			resume := bar.Pause()
 			a.io.Message("%s", console.Visible(text))
@@ -61,9 +63,13 @@ func (a *actions) showRounds() (watch func(*tasks.Loop), end func()) {
 			defer bar.Pause()()
 			a.io.Message("loop %s does not continue: %s", l.ID, console.Visible(problem))
 		}
-		line.Store(new(console.Bar(int64(l.Done), int64(l.Rounds)) + " " + console.Visible(view.LoopProgress(l))))
+		text := view.LoopProgress(l, meter.Figures(l, time.Now()))
+		line.Store(new(console.ShortBar(int64(console.RoundsRun(l)), int64(l.Rounds)) + " " + console.Visible(text)))
 	}
-	return watch, sync.OnceFunc(bar.End)
+	return watch, sync.OnceFunc(func() {
+		folder.endWatch()
+		bar.End()
+	})
 }
 
 // runLoop starts, finds or continues a loop, and shows the results of its last round.
@@ -74,7 +80,10 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 			return work.TaskEnd(s.io, s.src, nil, err, "")
 		}
 	}
-	watch, endBar := s.showRounds()
+	var news view.LoopNews
+	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
+	s.lastCells = map[string]*tasks.Info{}
+	watch, endBar := s.showRounds(ctx, &news, folder)
 	cmdline.NeedsCleanup(ctx)
 	report, err := group.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
 		Rounds:     o.rounds,
@@ -95,16 +104,24 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	if report == nil {
 		return err
 	}
+	report.Notices = news.Untold(report.Notices)
 	s.showNotices(report)
+	var ofFiles error
+	if !o.detach {
+		ofFiles = folder.finish(ctx, report.Loop, s.lastCells)
+	}
 	switch {
 	case err != nil:
+		if ofFiles != nil { // the end of the loop is the error of the command
+			s.io.Message("%v", ofFiles)
+		}
 		return s.reportUnfinishedLoop(report, group, err)
 	case o.detach:
 		s.farm.WarnLocalFarmStops(s.conn)
 		return s.showSubmitted(&tasks.Submitted{ID: report.ID}, t.Call, o.json)
 	}
 	s.io.Message("%s", view.LoopSummary(report.Loop))
-	return cmdline.ReportedFailures(len(group.Names()), s.failed)
+	return cmp.Or(cmdline.ReportedFailures(len(group.Names()), s.failed), ofFiles)
 }
 
 // reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the error of

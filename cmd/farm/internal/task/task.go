@@ -114,7 +114,7 @@ func (a *actions) taskShowCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return a.showLoop(l, c.Bool("json"))
+				return a.showLoop(ctx, conn, l, c.Bool("json"))
 			}
 			var process view.ProcessJSON
 			if i.Kind == string(kinds.Program) || i.Kind == string(kinds.Command) {
@@ -230,7 +230,8 @@ func (a *actions) taskWaitCommand() *cli.Command {
 	return &cli.Command{
 		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
 		Description: "For the function main of a program, print its output. The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
-			"created, if it was submitted with --out-dir or --keep-files. For the ID of a loop, wait until it has ended, failed or stopped.",
+			"created, if it was submitted with --out-dir or --keep-files. For the ID of a loop, wait until it has ended, failed or stopped. " +
+			"--out-dir then gets the newest file of each name from all rounds, in a folder for each namespace if the loop has several.",
 		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
@@ -251,9 +252,9 @@ func (a *actions) taskWaitCommand() *cli.Command {
 				i, err := conn.Wait(ctx, args[0])
 				var failure *tasks.TaskError
 				if err != nil && !errors.As(err, &failure) {
-					_, err := loopInstead(ctx, conn, args[0], err)
+					l, err := loopInstead(ctx, conn, args[0], err)
 					if err == nil {
-						return a.waitForLoop(ctx, conn, args[0], c.Bool("json"))
+						return a.waitForLoop(ctx, conn, l, outDir, c.Bool("json"))
 					}
 					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
 					return err

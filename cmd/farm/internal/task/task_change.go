@@ -38,7 +38,8 @@ func (a *actions) taskRetryCommand() *cli.Command {
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
 			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
 			"It also ends the wait for a change of a namespace. " +
-			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once.\n\n" +
+			"The timer of an object keeps a start time that has not come yet, and other delayed tasks run at once. " +
+			"The ID of a stopped or failed loop continues it with its own code and options.\n\n" +
 			"--state unheard selects the failed tasks without those whose clients may know of the failure. " +
 			"For any other failed task, check first whether its client has repeated the work: the command warns, but retries it. " +
 			"No selection retries a call of a token with the role call.\n\n" +
@@ -47,7 +48,7 @@ func (a *actions) taskRetryCommand() *cli.Command {
 		filterFlags: func(f *tasks.Filter) []cli.Flag {
 			return []cli.Flag{&cli.BoolFlag{Name: "without-cautions", Usage: "leave out the selected tasks that have a caution", Destination: &f.WithoutCautions}}
 		},
-		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: refuseRetryOfLoop, inOrder: true})
+		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: a.retryLoop, inOrder: true})
 }
 
 // retrySelected retries a selection of tasks, and then tells the user about the answers in it.

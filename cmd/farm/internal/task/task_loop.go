@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/console"
 	"farm/internal/front/view"
+	"farm/internal/resources"
 	"farm/tasks"
 )
 
@@ -46,15 +48,31 @@ func isNoLoop(err error) bool {
 	return errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid)
 }
 
-func (a *actions) showLoopWarnings(l *tasks.Loop) {
-	for _, warning := range l.Warnings {
+// showLoopWarnings shows the warnings that the user has not read yet.
+func (a *actions) showLoopWarnings(l *tasks.Loop, news *view.LoopNews) {
+	for _, warning := range news.Untold(slices.Concat(l.Warnings, l.RoundWarnings)) {
 		a.io.Message("%s", warning)
 	}
 }
 
-func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
-	a.showLoopWarnings(l)
-	object := view.Loop(l)
+// loopObject returns the JSON of a loop. It has the series only if the command prints JSON.
+func loopObject(ctx context.Context, conn *connect.Connection, l *tasks.Loop, asJSON bool) (view.LoopJSON, error) {
+	if !asJSON || l.ValueRound == 0 {
+		return view.Loop(l), nil
+	}
+	series, err := conn.LoopValues(ctx, l.ID)
+	return view.LoopWithSeries(l, series), err
+}
+
+func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, asJSON bool) error {
+	a.showLoopWarnings(l, &view.LoopNews{})
+	if l.FilesLostRound > 0 {
+		a.io.Message("%s", view.MissingFiles(l.ID, l.FilesLostRound))
+	}
+	object, err := loopObject(ctx, conn, l, asJSON)
+	if err != nil {
+		return err
+	}
 	line := func(name, text string) {
 		if text != "" {
 			a.io.PrintField(10, name, console.Visible(text))
@@ -68,6 +86,10 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 		line("progress", view.LoopSummary(l))
 		if l.Cells+l.Messages > 0 {
 			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", l.Cells, l.Messages))
+		}
+		line("value", view.LoopValue(l))
+		if l.FileBytes > 0 {
+			line("files", resources.FormatSize(l.FileBytes))
 		}
 		line("stores", view.LoopStores(l))
 		line("losses", view.LoopLosses(l))
@@ -84,22 +106,30 @@ func (a *actions) showLoop(l *tasks.Loop, asJSON bool) error {
 }
 
 // waitForLoop waits until a loop has ended, failed or stopped. Ctrl-C ends only the waiting.
-func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
-	watch, endBar := a.showRounds()
+func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, outDir string, asJSON bool) error {
+	id := l.ID
+	var news view.LoopNews
+	folder := &loopFolder{io: a.io, conn: conn, dir: outDir, flat: len(l.Namespaces) == 1}
+	watch, endBar := a.showRounds(ctx, &news, folder)
 	l, err := conn.WaitLoop(ctx, id, watch)
 	endBar()
 	if l == nil || l.State == tasks.Running {
 		work.ReportWorkContinues(ctx, a.io, "loop "+id, "farm task wait "+id)
 		return err
 	}
-	a.showLoopWarnings(l)
+	a.showLoopWarnings(l, &news)
+	ofFiles := folder.finish(ctx, l, nil)
 	if asJSON {
-		return errors.Join(a.io.PrintJSON(view.Loop(l)), l.Err())
+		object, err := loopObject(ctx, conn, l, asJSON)
+		if err == nil {
+			err = a.io.PrintJSON(object)
+		}
+		return errors.Join(err, l.Err(), ofFiles)
 	}
 	if l.Err() == nil {
 		a.io.Message("%s", view.LoopSummary(l))
 	}
-	return l.Err()
+	return errors.Join(l.Err(), ofFiles)
 }
 
 // loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is none.
@@ -120,9 +150,11 @@ func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*ta
 	return conn.StopLoop(ctx, l.ID)
 }
 
-func refuseRetryOfLoop(_ context.Context, _ *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	const text = "%w: %s is a loop: to continue it, repeat its command with --id %[2]s, and after a failure with --resume '{}'"
-	return nil, fmt.Errorf(text, tasks.ErrInvalid, l.ID)
+func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
+	for _, warning := range l.Warnings { // other work has changed its variables
+		a.io.Message("%s", warning)
+	}
+	return conn.RetryLoop(ctx, l.ID)
 }
 
 // removeLoop ends a loop for good. As for a task, the ID of a success stays protected without force.

@@ -135,7 +135,17 @@ func CheckOutDir(dir string) error {
 
 // TellSaved tells the user how many files the command has written into a folder.
 func TellSaved(streams *console.Streams, conn *connect.Connection, dir string) {
-	t := conn.Transfers()
+	TellWritten(streams, conn.Transfers(), dir)
+}
+
+// savedSince returns the files that the command has written since an earlier result of Transfers.
+func savedSince(conn *connect.Connection, before tasks.Transfers) tasks.Transfers {
+	now := conn.Transfers()
+	return tasks.Transfers{SavedFiles: now.SavedFiles - before.SavedFiles, SavedBytes: now.SavedBytes - before.SavedBytes}
+}
+
+// TellWritten is TellSaved for one of several folders.
+func TellWritten(streams *console.Streams, t tasks.Transfers, dir string) {
 	if t.SavedFiles == 0 {
 		streams.Message("no file was written to %s: farm collects only the files that a task creates in its current folder", dir)
 		return
@@ -164,10 +174,11 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 	bar := streams.Progress(func() string {
 		return "receiving " + resources.FormatSize(task.CreatedBytes) + TransferText(conn.Transfers())
 	})
+	before := conn.Transfers()
 	err := conn.SaveFiles(ctx, task.ID, dir)
 	bar.End()
 	if err == nil {
-		TellSaved(streams, conn, dir)
+		TellWritten(streams, savedSince(conn, before), dir)
 	}
 	return err
 }
@@ -181,9 +192,10 @@ func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connec
 		streams.Message("the farm keeps the files of the failed run; \"farm task wait --out-dir FOLDER %s\" writes them", task.ID)
 		return
 	}
+	before := conn.Transfers()
 	err := conn.SaveFiles(ctx, task.ID, dir)
 	if _, saved := errors.AsType[*tasks.TaskError](err); saved {
-		TellSaved(streams, conn, filepath.Join(dir, tasks.FailedFolder))
+		TellWritten(streams, savedSince(conn, before), filepath.Join(dir, tasks.FailedFolder))
 	} else if err != nil {
 		streams.Message("%v", err)
 	}

@@ -1,0 +1,118 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"html/template"
+	"math"
+	"strings"
+
+	"farm/internal/base/text/present"
+	"farm/tasks"
+)
+
+const (
+	// loopTexts is the number of tasks whose output the page of a loop shows.
+	loopTexts = 200
+	// maxLoopFailures is the number of failed tasks on that page.
+	maxLoopFailures = 10
+	// logarithmicSpan is the ratio of the largest value to the smallest from which a chart shows
+	// logarithms. A residual would otherwise lie on the axis after a few rounds.
+	logarithmicSpan = 1000
+)
+
+type loopData struct {
+	*tasks.Loop
+	Chart    template.HTML // empty unless the value is a number
+	Output   string
+	Failures []loopFailure
+}
+
+type loopFailure struct{ Namespace, Error string }
+
+// Run returns the number of rounds that have run, whether they are stored or not.
+func (d *loopData) Run() int { return max(d.Done, d.RunningRound-1) }
+
+// Group returns the first namespaces.
+func (d *loopData) Group() []string { return d.Namespaces[:min(len(d.Namespaces), maxNamespaces)] }
+
+func loopPage(ctx context.Context, v *visit) (*screen, error) {
+	l, err := v.client.Loop(ctx, strings.TrimSpace(v.arg("id")))
+	if err != nil {
+		return nil, err
+	}
+	d := &loopData{Loop: l}
+	for _, failed := range l.Failed[:min(len(l.Failed), maxLoopFailures)] {
+		d.Failures = append(d.Failures, loopFailure{failed.Namespace, clip(failed.Err.Error(), maxMessage)})
+	}
+	err = together(func() error {
+		series, err := v.client.LoopValues(ctx, l.ID)
+		d.Chart = chartOfRounds(series)
+		return err
+	}, func() (err error) {
+		d.Output, err = outputOfLoop(ctx, v.client, l.ID)
+		return err
+	})
+	s := &screen{Title: "Loop " + l.ID, Command: command("task show", l.ID), Data: d}
+	if l.State != tasks.Succeeded {
+		s.Every = normalPace
+	}
+	return s, err
+}
+
+func chartOfRounds(values []tasks.LoopValue) template.HTML {
+	if len(values) == 0 {
+		return ""
+	}
+	var series present.Series
+	low, high := math.Inf(1), math.Inf(-1)
+	for _, point := range values {
+		series.X, series.Y = append(series.X, float64(point.Round)), append(series.Y, point.Value)
+		low, high = min(low, point.Value), max(high, point.Value)
+	}
+	label := "value"
+	if low > 0 && high/low >= logarithmicSpan {
+		label = "log₁₀ of the value"
+		for i, y := range series.Y {
+			series.Y[i] = math.Log10(y)
+		}
+	}
+	c := present.Chart{Series: []present.Series{series}, XLabel: "round", YLabel: label, Width: 720, Height: 260}
+	svg, _ := c.SVG() // one series with equal lengths is valid
+	return template.HTML(svg)
+}
+
+// outputOfLoop returns the last lines of a loop's output.
+func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, error) {
+	var b strings.Builder
+	for t, err := range c.LoopOutput(ctx, id, tasks.LoopOutputOptions{Last: loopTexts}) {
+		if errors.Is(err, tasks.ErrInvalid) { // the feature level is too low
+			return "", nil
+		} else if err != nil {
+			return "", err
+		}
+		prefix := strings.TrimSuffix(fmt.Sprintf("round %d, %s", t.Round, t.Namespace), ", ")
+		if t.Note {
+			prefix = "farm"
+		}
+		for line := range strings.Lines(t.Text) {
+			fmt.Fprintf(&b, "%s: %s\n", prefix, clip(strings.TrimSuffix(line, "\n"), maxMessage))
+		}
+	}
+	output := b.String()
+	if len(output) > maxText {
+		_, output, _ = strings.Cut(output[len(output)-maxText:], "\n")
+	}
+	return strings.ToValidUTF8(output, "\uFFFD"), nil
+}
+
+func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
+	_, err = v.client.StopLoop(ctx, v.arg("id"))
+	return address("loop", "id", v.arg("id")), "The loop stops after its present round.", err
+}
+
+func retryLoop(ctx context.Context, v *visit) (next, done string, err error) {
+	_, err = v.client.RetryLoop(ctx, v.arg("id"))
+	return address("loop", "id", v.arg("id")), "The loop continues.", err
+}

@@ -1,0 +1,73 @@
+package view
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"farm/tasks"
+)
+
+// This file has the texts and the JSON about what a loop keeps of its rounds.
+
+// LoopPointJSON is a point in the series of a loop.
+type LoopPointJSON struct {
+	Round int     `json:"round" about:"number of the round"`
+	Value float64 `json:"value" about:"value of the first namespace's cell"`
+}
+
+// LoopTextJSON is a piece of a loop's output.
+type LoopTextJSON struct {
+	Round     int    `json:"round" about:"number of the round"`
+	Namespace string `json:"namespace,omitempty" about:"namespace of the cell or the receiver"`
+	Text      string `json:"text" about:"all that this task has printed to the stream"`
+	Stderr    bool   `json:"stderr,omitempty" about:"whether the stream is standard error"`
+	Note      bool   `json:"note,omitempty" about:"whether the text is a note of farm, for example about missing or repeated output"`
+}
+
+// addJournal fills the fields with what a loop keeps of its rounds.
+func (j *LoopJSON) addJournal(l *tasks.Loop) {
+	if json.Valid([]byte(l.Value)) {
+		j.Value = json.RawMessage(l.Value)
+	} else {
+		j.ValueShown = l.Value
+	}
+	j.ValueRound, j.Warnings = l.ValueRound, l.RoundWarnings
+	j.FileBytes, j.FilesLostRound = l.FileBytes, l.FilesLostRound
+}
+
+// LoopWithSeries is Loop with the result of Client.LoopValues.
+func LoopWithSeries(l *tasks.Loop, series []tasks.LoopValue) LoopJSON {
+	j := Loop(l)
+	for _, point := range series {
+		j.Series = append(j.Series, LoopPointJSON(point))
+	}
+	return j
+}
+
+// LoopValue describes the newest value of a loop, or returns "".
+func LoopValue(l *tasks.Loop) string {
+	if l.Value == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s in round %d", l.Value, l.ValueRound)
+}
+
+// MissingFiles returns the warning that files of a loop's first rounds are gone.
+func MissingFiles(id string, round int) string {
+	return fmt.Sprintf("warning: the files that loop %s has created up to round %d can be missing: farm keeps at most 4 GiB of a loop's files, "+
+		"only for 7 days after its end, and below feature level 10 only those of the last round", id, round)
+}
+
+// Untold returns the lines that neither Next nor Untold has returned before.
+func (n *LoopNews) Untold(lines []string) (untold []string) {
+	if n.told == nil {
+		n.told = map[string]bool{}
+	}
+	for _, line := range lines {
+		if !n.told[line] {
+			n.told[line] = true
+			untold = append(untold, line)
+		}
+	}
+	return untold
+}

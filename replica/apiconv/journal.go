@@ -1,0 +1,65 @@
+package apiconv
+
+import (
+	"errors"
+	"strconv"
+
+	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/chunk/transfer"
+	"farm/internal/work/feature"
+	"farm/scheduler"
+)
+
+// addJournal adds what a loop keeps of its rounds. The query can be nil.
+func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.JournalQuery) {
+	if v.Rounds == 0 || !feature.LoopJournals.In(s.Level) {
+		return
+	}
+	j := s.Journal(v.Id, token, scheduler.JournalQuery{
+		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
+		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
+	})
+	v.Value, v.ValueRound, v.Warnings = text.Valid(j.Value), j.ValueRound, loopEntries(j.Warnings)
+	if v.KeepsFiles {
+		v.FileBytes, v.FilesLostRound = j.FileBytes, j.LostRound
+	}
+	if q == nil {
+		return
+	}
+	v.Journal = &api.LoopJournal{
+		Output: loopEntries(j.Output), FirstEntry: j.FirstEntry, NextEntry: j.NextEntry, MoreOutput: j.MoreOutput,
+		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
+	}
+	for _, b := range j.Bundles {
+		files := &api.LoopFiles{Number: b.Number, Round: b.Round, Namespace: b.Namespace, Files: transfer.EncodeManifest(&b.Files)}
+		v.Journal.Files = append(v.Journal.Files, files)
+	}
+	if q.Series {
+		addSeries(v.Journal, j)
+	}
+}
+
+func addSeries(v *api.LoopJournal, j *scheduler.Journal) {
+	for i, round := range j.SeriesRounds {
+		if value, err := strconv.ParseFloat(j.SeriesValues[i], 64); err == nil {
+			v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, round), append(v.SeriesValues, value)
+		}
+	}
+}
+
+func loopEntries(list []scheduler.JournalEntry) (entries []*api.LoopEntry) {
+	for _, e := range list {
+		entries = append(entries, &api.LoopEntry{Round: e.Round, Kind: e.Kind, Namespace: e.Scope.Namespace, Text: []byte(e.Text)})
+	}
+	return entries
+}
+
+// retryLoop returns the command for ChangeStep_RESUME.
+func retryLoop(s *scheduler.State, id, by string) (scheduler.Command, error) {
+	c, r := s.RetryOfLoop(id, by)
+	if r.Code != scheduler.OK {
+		return nil, errors.New(r.Detail)
+	}
+	return c, nil
+}

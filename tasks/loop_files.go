@@ -1,0 +1,116 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/bundle"
+	"farm/tasks/internal/job/deliver"
+)
+
+// LoopFiles writes the files that the cells of a loop with Task.KeepFiles create. Create it with
+// Client.LoopFiles. It is not safe for concurrent use.
+type LoopFiles struct {
+	// Flat puts the files into the folder itself, and not into a folder for each namespace. It suits
+	// only a loop of one namespace.
+	Flat bool
+	// MissingRound is above 0 if the folder can lack files of the rounds up to this one, because the
+	// farm had dropped them before Save asked.
+	MissingRound int
+
+	c       *Client
+	id, dir string
+	next    uint64                      // number of the first bundle that the folder may lack
+	sizes   map[string]map[string]int64 // of the written files, by namespace and name
+}
+
+// LoopFiles returns a writer for the files of a loop. It makes no request.
+func (c *Client) LoopFiles(id, dir string) *LoopFiles {
+	return &LoopFiles{c: c, id: id, dir: dir, sizes: map[string]map[string]int64{}}
+}
+
+// Folder returns the folder that receives the files of a namespace.
+func (f *LoopFiles) Folder(namespace string) string {
+	if f.Flat {
+		return f.dir
+	}
+	return filepath.Join(f.dir, namespace)
+}
+
+// Saved returns the number and the size of the files of a namespace that Save has written. Each name counts once.
+func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
+	for _, size := range f.sizes[namespace] {
+		bytes += size
+	}
+	return int64(len(f.sizes[namespace])), bytes
+}
+
+// Save writes the newest file of each name from the stored rounds, and does not wait for further
+// rounds. Each call writes only what is new, so calls during the loop keep ahead of the farm's limit
+// for these files. Below feature level 10, Save writes nothing, and only sets MissingRound.
+func (f *LoopFiles) Save(ctx context.Context) error {
+	if f.dir == "" {
+		return fmt.Errorf("files of loop %s: %w: the name of the folder is empty", f.id, ErrInvalid)
+	}
+	for {
+		x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next})
+		if err != nil {
+			return err
+		}
+		if x.Journal == nil { // only the cells of the last round have their files
+			f.MissingRound = max(int(x.Done)-1, 0)
+			return nil
+		}
+		if x.Journal.LacksFiles {
+			f.MissingRound = int(x.FilesLostRound)
+		}
+		err = f.savePage(ctx, x.Journal)
+		switch isGone := errors.Is(err, chunk.ErrMismatch); {
+		case isGone && State(x.State) == Running: // the next call learns whether a later round has replaced the files
+			return nil
+		case err != nil:
+			return fmt.Errorf("files of loop %s: %w", f.id, err)
+		case !x.Journal.MoreFiles:
+			return nil
+		}
+	}
+}
+
+// savePage writes the bundles of one answer, and advances next up to the first one that has failed.
+func (f *LoopFiles) savePage(ctx context.Context, page *api.LoopJournal) (err error) {
+	byNamespace := map[string][]*api.LoopFiles{}
+	for _, x := range page.Files {
+		byNamespace[x.Namespace] = append(byNamespace[x.Namespace], x)
+	}
+	next := page.NextBundle
+	for namespace, list := range byNamespace {
+		written := 0
+		listErr := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), func(entries []bundle.Entry) {
+			written++
+			f.count(namespace, entries)
+		})
+		switch {
+		case errors.Is(listErr, chunk.ErrMismatch):
+			next, err = min(next, list[written].Number), listErr
+		case listErr != nil:
+			return listErr
+		}
+	}
+	f.next = next
+	return err
+}
+
+func (f *LoopFiles) count(namespace string, entries []bundle.Entry) {
+	if f.sizes[namespace] == nil {
+		f.sizes[namespace] = map[string]int64{}
+	}
+	for _, e := range entries {
+		if e.Kind != bundle.Folder {
+			f.sizes[namespace][e.Name] = e.Size
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/feature"
+)
+
+// outputPoll is the interval at which LoopOutput asks a running loop for more.
+const outputPoll = 100 * time.Millisecond
+
+// LoopText is what a task of a loop has printed to one stream, or a note of farm about that output.
+type LoopText struct {
+	Round     int
+	Namespace string // empty for a subtask outside namespaces, and for most notes
+	Text      string
+	Stderr    bool
+	Note      bool // the text is a sentence of farm, for example that rounds will repeat
+}
+
+// LoopOutputOptions are the options of Client.LoopOutput.
+type LoopOutputOptions struct {
+	Follow bool // continue until the loop has ended, failed or stopped
+	Last   int  // unless it is 0, begin with at most so many of the latest texts
+}
+
+// LoopOutput returns the output of a loop's cells and messages, in the order in which these tasks
+// have ended. The farm keeps only its end, and a note marks each gap. It needs feature level 10.
+func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
+	return func(yield func(LoopText, error) bool) {
+		err := c.conn.Require(ctx, feature.LoopJournals)
+		if err == nil {
+			err = c.readOutput(ctx, id, o, func(t LoopText) bool { return yield(t, nil) })
+		}
+		if err != nil {
+			yield(LoopText{}, err)
+		}
+	}
+}
+
+func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions, yield func(LoopText) bool) error {
+	q := &api.JournalQuery{Output: true, LastEntries: uint64(max(o.Last, 0))}
+	for pages := 1; ; pages++ {
+		x, err := c.readJournal(ctx, id, q)
+		if err != nil {
+			return err
+		}
+		page := x.GetJournal()
+		hasGap := page.GetFirstEntry() > q.FromEntry && q.LastEntries == 0
+		if hasGap && !yield(LoopText{Note: true, Text: "some output is missing here, because farm keeps only the end of a loop's output"}) {
+			return nil
+		}
+		for _, e := range page.GetOutput() {
+			if !yield(newLoopText(e)) {
+				return nil
+			}
+		}
+		q = &api.JournalQuery{Output: true, FromEntry: page.GetNextEntry()}
+		switch {
+		case page.GetMoreOutput() && (o.Follow || pages < maxOutputPages):
+		case !o.Follow || State(x.State) != Running:
+			return nil
+		default:
+			select {
+			case <-time.After(outputPoll):
+			case <-ctx.Done(): // the next request returns the error
+			}
+		}
+	}
+}
+
+// maxOutputPages ends the reading of a loop that prints faster than the client reads. So many answers
+// hold much more than the farm keeps.
+const maxOutputPages = 16
+
+func newLoopText(e *api.LoopEntry) LoopText {
+	t := LoopText{Round: int(e.Round), Namespace: e.Namespace, Text: string(e.Text), Stderr: e.Kind == "stderr"}
+	switch e.Kind {
+	case "cut":
+		t.Note, t.Text = true, placeInLoop(e)+": a part of the output is missing, because the task printed more than farm keeps"
+	case "dropped":
+		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", e.Round)
+	}
+	return t
+}
+
+func placeInLoop(e *api.LoopEntry) string {
+	if e.Namespace == "" {
+		return fmt.Sprint("round ", e.Round)
+	}
+	return fmt.Sprintf("round %d, %s", e.Round, e.Namespace)
+}
+
+// LoopValue is the value of the first namespace's cell in a round.
+type LoopValue struct {
+	Round int
+	Value float64
+}
+
+// LoopValues returns the values of the first namespace's cell, as far as they are numbers. It returns
+// at most 1,000 evenly spaced rounds and the newest one, and none below feature level 10.
+func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
+	x, err := c.readJournal(ctx, id, &api.JournalQuery{Series: true})
+	for i, round := range x.GetJournal().GetSeriesRounds() {
+		series = append(series, LoopValue{int(round), x.Journal.SeriesValues[i]})
+	}
+	return series, err
+}
+
+// readJournal returns a loop without details, but with the lists of a query.
+func (c *Client) readJournal(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}}, false)
+	if err == nil && r.GetStep().GetRounds() == 0 {
+		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
+	}
+	return r.GetStep(), err
+}
+
+// RetryLoop continues a stopped or failed loop with its own code and options, and does not wait. Only
+// the token that has started the loop can do that. It needs feature level 10.
+func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
+	if err := c.conn.Require(ctx, feature.LoopJournals); err != nil {
+		return nil, err
+	}
+	x, err := c.changeLoop(ctx, id, api.ChangeStep_RESUME)
+	if err != nil {
+		return nil, err
+	}
+	return newLoop(x), nil
+}
+
+// readJournalFields fills the fields with what a loop keeps of its rounds.
+func (l *Loop) readJournalFields(x *api.Step) {
+	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
+	l.KeepFiles, l.FileBytes, l.FilesLostRound = x.KeepsFiles, int64(x.FileBytes), int(x.FilesLostRound)
+	for _, e := range x.Warnings {
+		l.RoundWarnings = append(l.RoundWarnings, roundWarning(x.Id, e))
+	}
+}
+
+func roundWarning(id string, e *api.LoopEntry) string {
+	what := strings.TrimPrefix(text.Valid(string(e.Text)), "warning: ")
+	isDiscarded := e.Kind == "discarded" || e.Kind == "discarded-by-message"
+	switch {
+	case e.Kind == "more":
+		return fmt.Sprintf(`warning: loop %s has further warnings from round %d on; "farm logs %[1]s" has the printed ones`, id, e.Round)
+	case isDiscarded && strings.HasPrefix(what, bundle.InHome):
+		what = fmt.Sprintf("farm has discarded the files in the private HOME, such as %q; it keeps only files in the current folder", what)
+	case e.Kind == "discarded":
+		what = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", what)
+	case isDiscarded:
+		what = fmt.Sprintf("farm has discarded the files of a message, such as %q; it keeps only the files that the loop's own method creates", what)
+	}
+	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(e), what)
+}
