@@ -18,7 +18,7 @@ type JournalQuery struct {
 
 // Journal has what a loop keeps of its rounds.
 type Journal struct {
-	Value      string // newest value of the first namespace's cell; JSON unless it is long or not finite
+	Value      string // newest value of the first namespace's cell; JSON unless it is cut or has no JSON
 	ValueRound uint64 // 0 if there is no value
 	Warnings   []JournalEntry
 	FileBytes  uint64

@@ -27,7 +27,7 @@ func turn() float64 {
 	f.want(0, series, "", "task", "wait", "--json", "v")
 	f.want(2, "", "has succeeded", "task", "retry", "v")
 	f.want(0, "", "", "exec", "--detach", "--id", "nan", "--rounds", "1", "v0", `import "math"; math.Sqrt(-float64(bad+1))`)
-	f.want(0, `"value_shown":"NaN"`, "", "task", "wait", "--json", "nan")
+	f.want(0, `"value":"NaN","value_round":1}`, "", "task", "wait", "--json", "nan")
 }
 
 func (f loopFarm) isFollowed() {
@@ -73,11 +73,11 @@ func (f loopFarm) deliversItsFiles() {
 		f.want(0, "", said, append(append([]string{"submit", "--call", "Tile.Advance"}, flags...), film)...)
 	}
 	const all = "frame-2=2 frame-4=4 state=5"
-	submit("wrote 3 files (3 B) to "+out+"/a/t1", "--ns", "t{0..1}", "--rounds", "5", "--id", "film", "--out-dir", out+"/a")
+	submit("wrote 3 files (3B) to "+out+"/a/t1", "--ns", "t{0..1}", "--rounds", "5", "--id", "film", "--out-dir", out+"/a")
 	wantFiles("a/t0", all)
 	f.want(0, "", "round 2, t", "task", "wait", "--out-dir", out+"/b", "film")
 	wantFiles("b/t1", all)
-	submit("wrote 2 files (2 B) to "+out+"/c/t1", "--ns", "t{0..1}", "--out-dir", out+"/c")
+	submit("wrote 2 files (2B) to "+out+"/c/t1", "--ns", "t{0..1}", "--out-dir", out+"/c")
 
 	submit("round 2, u: the step is too large", "--ns", "u", "--rounds", "5", "--store-every", "1m", "--out-dir", out+"/d")
 	wantFiles("d", all)

@@ -37,7 +37,7 @@ type LoopJSON struct {
 	StoresBecause string  `json:"stores_because,omitempty" about:"reason why recent rounds were stored before their time"`
 
 	Value          json.RawMessage `json:"value,omitempty" about:"newest value of the first namespace's cell. The status lacks the fields from here on"`
-	ValueShown     string          `json:"value_shown,omitempty" about:"text in place of a value that is long or not finite"`
+	ValueShown     string          `json:"value_shown,omitempty" about:"text in place of a value that is long, or that JSON cannot represent"`
 	ValueRound     int             `json:"value_round,omitempty" about:"round of that value"`
 	Series         []LoopPointJSON `json:"series,omitempty" about:"that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"`
 	Warnings       []string        `json:"warnings,omitempty" about:"first occurrence of each warning of its tasks"`
