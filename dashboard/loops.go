@@ -89,7 +89,8 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 	for t, err := range c.LoopOutput(ctx, id, tasks.LoopOutputOptions{Last: loopTexts}) {
 		if errors.Is(err, tasks.ErrInvalid) { // the feature level is too low
 			return "", nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return "", err
 		}
 		prefix := strings.TrimSuffix(fmt.Sprintf("round %d, %s", t.Round, t.Namespace), ", ")

@@ -24,16 +24,16 @@ func TestLoopOfANotebook(t *testing.T) {
 		t.Errorf("the advice would complete the step with other code: %s", text)
 	}
 
-	c.fails("%%px --detach\nn++", "--detach needs --rounds")
-	const waits = "\nfarm.Wait(n > 10)\nn"
-	c.run("%%px --detach --rounds 2 --id later"+waits, "Loop later runs in the farm", "%%px --rounds 2 --id later lo{0..1}")
-	c.run("%%px\nn++")
-	c.run("%%px --rounds 2 --id later lo{0..1}"+waits, "[lo1] 11", "ended after round 2")
-
 	c.fails("%%px --store-every 1m\nn++", "needs --rounds")
 	const storing = "%%px --rounds 9 --store-every 1h0m0s --id rare"
 	c.fails(storing+"\nn += 1 + 0/(5-farm.Round())", "failed in round 5 of 9; the namespaces show round 1", storing+" --resume {}")
 	c.run(storing+" --resume {}\nn++\nn", "[lo0] 19", "[lo1] 19", "ended after round 9")
+
+	c.fails("%%px --detach\nn++", "--detach needs --rounds")
+	const waits = "\nfarm.Wait(n > 19)\nn"
+	c.run("%%px --detach --rounds 2 --id later"+waits, "Loop later runs in the farm", "%%px --rounds 2 --id later lo{0..1}")
+	c.run("%%px\nn++")
+	c.run("%%px --rounds 2 --id later lo{0..1}"+waits, "[lo1] 20", "ended after round 2")
 
 	c.run("dt, speeds := 1, []int{2}\n%push dt speeds", "creates the namespace speeds", `"%push dt lo{0..1}" and "%push speeds"`)
 }
