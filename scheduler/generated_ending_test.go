@@ -167,8 +167,12 @@ var lastingRecords = []string{"w", "F", "Q", "Sd", "Se", "Sg", "St", "O", "T", "
 // checkLeaks removes all that has no expiry, and waits for the rest to expire.
 func (h *history) checkLeaks() {
 	h.do(&ChangeSchedule{Name: scheduleName, Change: Remove})
-	for _, x := range h.s.Loops(nil) {
-		h.do(&ChangeStep{ID: x.ID, Change: RemoveStep})
+	h.s.Settle()
+	for _, key := range slices.Clone(h.replicas[0].records.keys) { // Loops lacks those that were stopped long ago
+		id, isStep := strings.CutPrefix(key, "Sg/")
+		if x := h.s.StepInfo(id, nil); isStep && x != nil && x.Rounds > 0 && x.State != Succeeded {
+			h.do(&ChangeStep{ID: id, Change: RemoveStep})
+		}
 	}
 	for _, name := range allNamespaces {
 		h.do(&Submit{ID: "remove-" + name, Namespace: name, Kind: Drop})
