@@ -113,7 +113,7 @@ func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
 	for i := range b.resultSize.num {
 		w.Nums[i] = t.nums[i]
 	}
-	t.release()
+	t.finishCallback()
 }
 
 // withValues calls the function, and returns results of the types out. in begins with the receiver.
@@ -146,7 +146,7 @@ func (b *callback) withValues(closure *rtype.Func, in []reflect.Value, out []ref
 		results[i] = valueFromRegs(out[i], s, pregs, nregs, regs{})
 		at = at.plus(s.size)
 	}
-	t.release()
+	t.finishCallback()
 	return results
 }
 
@@ -158,37 +158,59 @@ func copyToMemory(v reflect.Value) rtype.Pointer {
 	return p
 }
 
-// newThread returns the thread for one call.
-func (b *callback) newThread() *thread {
+// newThread counts one more callback, and returns its thread.
+//
+// Most callbacks are short and run alone, and a sync.Pool would take a tenth of their time. So the
+// callback that raises the count from 0 to 1 owns Machine.spareThread until it lowers the count. No
+// other callback can find the count at 0 in that time.
+func (b *callback) newThread() (t *thread) {
 	m := b.code.machine
-	t := m.threads.Get().(*thread)
-	t.isCallback, t.run = true, m.currentRun.Load()
+	number := m.callbacks.Add(1)
+	if number == 1 {
+		t, m.spareThread = m.spareThread, nil
+	}
+	if t == nil {
+		t = m.threads.Get().(*thread)
+	}
+	t.isCallback, t.callbackNumber, t.run = true, number, m.currentRun.Load()
 	t.ensureRegisters(int(b.need.ptr), int(b.need.num))
 	return t
 }
 
+// finishCallback ends a callback that has returned, and keeps its thread for reuse.
+func (t *thread) finishCallback() {
+	m := t.machine
+	if t.callbackNumber > 1 {
+		t.release()
+	} else if t.reset() {
+		m.spareThread = t
+	}
+	m.callbacks.Add(-1)
+}
+
 // call runs the function, whose arguments are in the first registers of t. It returns false if the
-// function has no results, and native code must get zero values instead of a panic.
+// function has no results, and native code must get zero values instead of a panic. Only
+// after the result true must the caller use finishCallback.
 func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 	m := t.machine
-	if t.run.stop.Load() {
-		if inForeignGoroutine() {
-			return false
-		}
-		panic(stopPanic{})
-	}
 	defer func() {
-		m.callbacks.Add(-1)
 		if returned {
 			return
 		}
+		m.callbacks.Add(-1)
 		switch x := recover().(type) {
 		case nil, noCallerPanic:
 		default:
 			panic(x)
 		}
 	}()
-	if m.callbacks.Add(1) > int64(m.limits.Callbacks) {
+	if t.run.stop.Load() {
+		if inForeignGoroutine() {
+			return false
+		}
+		panic(stopPanic{})
+	}
+	if t.callbackNumber > int64(m.limits.Callbacks) {
 		t.run.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
 		panic(stopPanic{})
 	}

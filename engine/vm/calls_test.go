@@ -101,3 +101,27 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 		})
 	}
 }
+
+// TestEndedCallbacksDoNotCount lets callbacks return and panic, alone and inside another one. The
+// limit is just enough for the nested ones.
+func TestEndedCallbacksDoNotCount(t *testing.T) {
+	const src = `package main
+import ("fmt"; "sort")
+func find(n int) (at int) {
+	defer func() { recover() }()
+	at, _ = sort.Find(10, func(i int) int { return (n - i) * n / n })
+	return at
+}
+func main() {
+	sum := 0
+	for n := range 12 {
+		at, _ := sort.Find(10, func(i int) int { return find(n%4) - i })
+		sum += at + find(n%3)
+	}
+	fmt.Print(sum)
+}`
+	var out output
+	if err := run(t.Context(), t, src, vm.MachineLimits{Callbacks: 2}, &out); err != nil || out.String() != "30" {
+		t.Errorf("printed %q, and the error is %v", out.String(), err)
+	}
+}

@@ -78,6 +78,7 @@ type Machine struct {
 	watched         <-chan struct{}     // identifies the context of Watch; nil without one
 	callbacks       atomic.Int64
 	threads         sync.Pool
+	spareThread     *thread // see callback.newThread
 	programCounters pcTable
 	callbackPanics  callbackPanics
 	nativeNames     sync.Map // rtype.Pointer → string: the names of native functions that are used as values

@@ -23,6 +23,7 @@ type thread struct {
 	registersMoved bool          // the registers have a new address since the current instruction began
 	isFirst        bool          // this is the first goroutine of its run
 	lockTriedAt    atomic.Uint64 // number of transitions of the run before the last attempt to get a lock
+	callbackNumber int64         // number of callbacks in progress when this one began, including itself
 	nestedCalls    int           // depth of calls from native code into this thread
 	// A panic is running a deferred native function. If this function is recover itself, it must
 	// return nil.
@@ -87,8 +88,15 @@ const maxPooledRegisters = 16 << 10
 
 // release makes a thread available for reuse after its call has returned.
 func (t *thread) release() {
+	if t.reset() {
+		t.machine.threads.Put(t)
+	}
+}
+
+// reset prepares a thread for another call. It returns false if the thread is too large to keep.
+func (t *thread) reset() bool {
 	if len(t.ptrs) > maxPooledRegisters || len(t.nums) > maxPooledRegisters || len(t.frames) > maxPooledRegisters {
-		return
+		return false
 	}
 	limit := t.machine.limits.Registers
 	if t.ptrEnd == limit { // frames may have used registers beyond the limit
@@ -97,7 +105,7 @@ func (t *thread) release() {
 	clear(t.ptrs[:t.ptrEnd])
 	t.ptrEnd = min(initialPtrEnd, limit)
 	t.run = nil
-	t.machine.threads.Put(t)
+	return true
 }
 
 // registersAt returns the addresses of pointer register p and number register n.
