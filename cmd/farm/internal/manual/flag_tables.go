@@ -131,6 +131,7 @@ var mainFlags = []flagText{
 
 	{"task list", "state", "select tasks in STATE, such as queued, running or failed"},
 	{taskChanges, "all", "select tasks of the whole farm"},
+	{"task retry", "without-cautions", "leave out the tasks that have a caution"},
 	{taskFilters, "job", "select tasks of JOB"},
 	{taskFilters, "queue", "select tasks in QUEUE"},
 	{taskFilters, "error", "select tasks with TEXT in an error"},
@@ -144,6 +145,10 @@ var mainFlags = []flagText{
 	{"set", "in", "read the value from FILE"},
 	{"set, scatter", "format", "read the data as FORMAT, such as csv (default: detected)"},
 	{"set, scatter", "preview", "only print the first records as farm reads them"},
+
+	{"backup", "key", "encrypt for KEY, a public key or a file with keys"},
+	{"backup", "keep", "keep only the newest N backups in FOLDER"},
+	{"backup", "data", "read the data FOLDERS of stopped nodes"},
 
 	{"dev", "n", "start N nodes"},
 	{"dev", "dir", "store data and logs in FOLDER"},
