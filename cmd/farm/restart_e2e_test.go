@@ -82,7 +82,7 @@ func (f restartFarm) script(prefix string) guideScript {
 	}
 	rename := strings.NewReplacer("rod", prefix+"rod", "heat", prefix+"heat").Replace
 	commands := append([]string{rename(example[1])}, strings.Split(rename(example[2]), "\n")...)
-	return guideScript{f, prefix, commands, rename(example[3])}
+	return guideScript{restartFarm: f, prefix: prefix, commands: commands, output: rename(example[3])}
 }
 
 // command returns a line of the script as a process that becomes farm itself, and so gets the signals.
