@@ -13,7 +13,8 @@ import (
 //
 // So from the level restartedScripts on, a named task of a client moves to the setupShelf instead of
 // expiring, if a later loop has marked its namespace. It must not outlast that loop either: the
-// script would skip the setup, and run all rounds again on their own results.
+// script would skip the setup, and run all rounds again on their own results. For the same reason, a
+// loop with a generated ID keeps no setup: its script begins a new loop each time.
 
 // keepsSetup returns the time until which a due entry stays on the setupShelf, or 0. It is then due
 // again, because its loop can have continued or ended meanwhile.
@@ -26,7 +27,7 @@ func (r *retentionStore) keepsSetup(l *listed, at moment) (until int64) {
 		return 0
 	}
 	for _, m := range r.steps.marksIn(t.Namespace) {
-		if m.opened > t.Order {
+		if m.opened > t.Order && !group.IsGenerated(m.id) {
 			until = max(until, min(r.steps.expiryOf(m.id), at.now+Retention))
 		}
 	}

@@ -233,11 +233,12 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	case c.Rounds < x.round:
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
 	}
-	if r := s.variablesAllowRepeat(x); r.Code != OK {
+	hasEnded := x.agreed || (x.hasSucceeded() && c.Rounds == x.rounds)
+	if r := s.variablesAllowRepeat(x, hasEnded); r.Code != OK {
 		return r
 	}
 	switch {
-	case x.agreed, x.hasSucceeded() && c.Rounds == x.rounds, x.needsRepair() && !c.Resume:
+	case hasEnded, x.needsRepair() && !c.Resume:
 		return Result{Code: Duplicate}
 	case s.Task(x.id) != nil: // it has come while the loop was closed
 		return refuse(Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.id)

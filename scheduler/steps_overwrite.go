@@ -205,13 +205,22 @@ func (s *State) findReset(x *stepRecord) (found *overwrite) {
 	return found
 }
 
-// variablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out.
-func (s *State) variablesAllowRepeat(x *stepRecord) Result {
+// precedesLoop reports whether another loop has begun in the namespace of a variable since its reset.
+func (s *State) precedesLoop(reset *overwrite) bool {
+	return slices.ContainsFunc(s.steps.marksIn(reset.namespace), func(m *loopMark) bool { return m.serial > reset.resetAt })
+}
+
+// variablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out. hasEnded
+// means that the command would run no round.
+//
+// A script can reset the variables on purpose between two loops, as after a warm-up. When it starts
+// again, it must get past the first loop to reach the second.
+func (s *State) variablesAllowRepeat(x *stepRecord, hasEnded bool) Result {
 	if s.Level < restartedScripts {
 		return Result{Code: OK}
 	}
 	reset := s.findReset(x)
-	if reset == nil {
+	if reset == nil || (hasEnded && s.precedesLoop(reset)) {
 		return Result{Code: OK}
 	}
 	const (

@@ -85,6 +85,35 @@ func TestLoopRefusesAfterItsSetupHasRunAgain(t *testing.T) {
 	s.refused(loopOf(3, false), Duplicate, "")
 }
 
+func TestScriptGetsPastTheResetBetweenItsLoops(t *testing.T) {
+	s := newSceneOfLevel(t, restartedScripts)
+	s.do(loopOf(1, false))
+	s.runAll()
+	s.resetLogs("reset")
+	s.refused(loopOf(1, false), Conflict, "give the loop a new ID")
+	next := loopOf(1, false)
+	next.ID = "next"
+	s.do(next)
+	for _, cell := range s.heads() {
+		s.end(cell.ID, Permanent)
+	}
+	s.reload()
+	s.refused(loopOf(1, false), Duplicate, "")
+	s.refused(loopOf(2, false), Conflict, "give the loop a new ID")
+}
+
+func TestLoopWithoutANameKeepsNoSetup(t *testing.T) {
+	s := newSceneOfLevel(t, restartedScripts)
+	loop := loopOf(1, false)
+	loop.ID = "01kaaaaaaaaaaaaaaaaaaaaaaa"
+	s.do(loop)
+	s.runAll()
+	s.wait(2 * Retention)
+	if s.state.Task("init-c2") != nil {
+		t.Error("the script would skip its setup, and begin a new loop on the results of the last one")
+	}
+}
+
 func TestRunningLoopRemembersItsReset(t *testing.T) {
 	s := newSceneOfLevel(t, restartedScripts)
 	s.do(loopOf(3, false))
