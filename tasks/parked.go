@@ -23,6 +23,9 @@ import (
 // changes nothing else. That needs feature level 5. From level 7 it also ends each wait for a change of a namespace.
 // Retry has no effect on other unfinished tasks.
 //
+// If the failure has dropped rounds of a loop with StoreEvery, the loop repeats them with new task IDs.
+// The result then has only the ID and the state: use WaitLoop.
+//
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {

@@ -16,6 +16,7 @@ func TestStoreEveryOnARealFarm(t *testing.T) {
 	for _, engine := range []string{"vm", "yaegi"} {
 		t.Run(engine, func(t *testing.T) { loopFarm{t, dir}.dropsRoundsAtAFailure(engine) })
 	}
+	t.Run("retry", func(t *testing.T) { loopFarm{t, dir}.repeatsRoundsAtARetry() })
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.storesForOthersAndAtAStop() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.storesMethodsAtAVote() })
 	t.Run("refusals", func(t *testing.T) { loopFarm{t, dir}.refusesStoreEvery() })
@@ -65,6 +66,17 @@ func (f loopFarm) dropsRoundsAtAFailure(engine string) {
 	f.want(0, "", "", "set", group, "bad", "0")
 	f.want(0, inEach(engine, 9), "ended after round 9", loop("9")...)
 	f.want(0, inEach(engine, 45), "", "get", group, "sum")
+}
+
+func (f loopFarm) repeatsRoundsAtARetry() {
+	f.want(0, "", "", "exec", "t{0..4}", ringCell)
+	f.want(0, "", "", "set", "t4", "bad", "4")
+	f.want(1, "", "has failed in round 4", "exec", "--id", "t", "--rounds", "5", "--store-every", "1h", "t{0..4}", "turn()")
+	failed := f.want(0, "", "", "task", "list", "--state", "failed", "-o", "{{.id}}")
+	f.want(0, "", "", "set", "t4", "bad", "0")
+	f.want(0, "", "", "task", "retry", failed)
+	f.want(0, "", "ended after round 5", "task", "wait", "t")
+	f.want(0, inEach("t", 15), "", "get", "t*", "sum")
 }
 
 func (f loopFarm) storesForOthersAndAtAStop() {

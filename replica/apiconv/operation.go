@@ -70,7 +70,7 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_Detach:
 		return detach(op.Detach.GetId())
 	case *api.Call_RetryTask:
-		return Change(&scheduler.Retry{ID: op.RetryTask.Id, Request: op.RetryTask.Request}, ShowTask(op.RetryTask.Id))
+		return Change(&scheduler.Retry{ID: op.RetryTask.Id, Request: op.RetryTask.Request}, showRetried(op.RetryTask.Id))
 	case *api.Call_DropTask:
 		o := Change(&scheduler.RemoveTask{ID: op.DropTask.Id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: op.DropTask.Id}) })
 		o.Removes = true
@@ -136,6 +136,17 @@ func taskReply(t *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Ta
 
 // ShowTask returns a view of a task.
 func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}) }
+
+// showRetried returns a view of a task whose retry was accepted. The retry of a task that has failed
+// in a stretch removes it, because its loop will create that work again.
+func showRetried(id string) View {
+	return func(s *scheduler.State) *api.Reply {
+		if s.Task(id) == nil {
+			return taskReply(&api.Task{Id: id, State: scheduler.Queued.String()})
+		}
+		return ShowTask(id)(s)
+	}
+}
 
 func getTask(q *api.GetTask) View {
 	return func(s *scheduler.State) *api.Reply {
