@@ -78,6 +78,8 @@ func (s *State) skipMessage(t *TaskRecord) Result {
 	switch {
 	case t == nil || !t.stallsLoop() || t.isCell():
 		return refuse(NotFound, "no loop waits for such a message")
+	case s.isSpoilt(t): // the repeated rounds would send it again
+		return s.neededByLoop(t)
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
 	}
@@ -89,6 +91,9 @@ func (s *State) neededByLoop(t *TaskRecord) Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
 	if s.Level < skippedMessages || t.isCell() {
 		return refuse(Conflict, text, t.link().id, t.ID)
+	}
+	if s.isSpoilt(t) {
+		return refuse(Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.link().id, t.ID)
 	}
 	return refuse(Conflict, text+`; to lose this message for good and continue, remove it by its ID with --force`, t.link().id, t.ID)
 }

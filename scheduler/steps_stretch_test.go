@@ -257,6 +257,20 @@ func TestFailureDropsTheStretch(t *testing.T) {
 	}
 }
 
+// The repeated rounds would send the message again, so its removal must not seem to work.
+func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(9, false))
+	s.runToRound(4)
+	for _, cell := range s.heads() {
+		s.do(s.run(cell))
+	}
+	message := s.failInRound(4)
+	s.refused(&PurgeTask{ID: message.ID}, Conflict, "without --store-every")
+	s.refused(&ChangeStep{ID: message.ID, Change: SkipMessage}, Conflict, "without --store-every")
+	s.wantRounds(Failed, 1)
+}
+
 func TestRetriesRepeatTheStretch(t *testing.T) {
 	s := newStretchScene(t)
 	c := stretchedLoop(9, false)
