@@ -45,7 +45,7 @@ math.Exp(-float64(min(farm.Round(), 600)))`}
 	b.press("#loops", "heat")
 	b.see("header .state", "failed")
 	b.see("#problem", "unstable")
-	b.see("#store", "round 19")
+	b.see("#store", "19 of these rounds")
 	b.see("#output pre", "round 19, rod1: <relaxed>")
 	b.see("#value", "e-9 in round 19")
 	b.until(`$("#value svg").ariaLabel == "line chart: 19 points" && $("#value .series").getBBox().height > 100`)
