@@ -14,9 +14,12 @@ import "strings"
 // jobInID returns JOB for an ID of the form JOB.POSITION/REST, and "" for any other ID.
 func jobInID(id string) string {
 	root, _, isDerived := strings.Cut(id, "/")
+	if !isDerived {
+		return ""
+	}
 	stem := strings.TrimRight(root, "0123456789")
 	job, hasDot := strings.CutSuffix(stem, ".")
-	if !isDerived || !hasDot || stem == root {
+	if !hasDot || stem == root {
 		return ""
 	}
 	return job

@@ -159,6 +159,9 @@ const kindMark = ": "
 // decodeFailure reads the format "KIND: DETAIL", in which a Complete and the records of earlier levels
 // carry a failure.
 func decodeFailure(cause string) failure {
+	if cause == "" { // as for most tasks
+		return failure{}
+	}
 	word, _, hasDetail := strings.Cut(cause, kindMark)
 	if code := slices.Index(codeNames[:], word); code > 0 {
 		return failure{source.Refused, Code(code)}
