@@ -17,6 +17,9 @@ import (
 // sourcesLevel is the feature level from which tasks record their sources.
 const sourcesLevel = 9
 
+// replacedLevel is the feature level from which a failure is no problem after a retry of its job has replaced it.
+const replacedLevel = 10
+
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
 
@@ -25,6 +28,7 @@ type expectedHearing struct {
 	hasSource bool // it was submitted at sourcesLevel
 	isRelied  bool // its sender counts on it, so no client's wait makes it heard
 	awaited   bool // farm knows that a client has waited
+	replaced  bool // by a retry of its job, at replacedLevel
 }
 
 // newHearing returns the hearing of a task that is submitted now.
@@ -97,7 +101,7 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 }
 
 // checkSeen checks that the status shows each failure that nobody has heard.
-// An outdated change is no failure, because its client plans it again.
+// An outdated change is no failure, because its client plans it again. Nor is a replaced task.
 func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkOwed(problems)
 	o.checkWaitsSeen(problems)
@@ -109,7 +113,8 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
 		k := o.tasks[id]
-		isUnheard := k.final == scheduler.Failed && !k.isHeard() && !o.state.Task(id).Outdated()
+		isFailure := k.final == scheduler.Failed && !k.replaced
+		isUnheard := isFailure && !k.isHeard() && !o.state.Task(id).Outdated()
 		switch isShown := slices.Contains(shown, k); {
 		case isShown && !isUnheard:
 			o.w.fail("advice", "farm calls task %s unheard, whose failure somebody has heard", id)

@@ -874,6 +874,7 @@ func (c *checker) addReplacements(x *scheduler.Replace) {
 		j.round, j.cancelled, j.failed = x.Round, false, nil
 	}
 	j.ended = false
+	k.replaced = k.final == scheduler.Failed && c.state.Level >= replacedLevel
 	for _, it := range x.Items {
 		c.lastPosition++
 		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: scheduler.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
