@@ -100,7 +100,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		} else {
 			m.checkTransactions()
 		}
-		if !feature.StoreEvery.In(r.Level) {
+		if !feature.StoreEvery.In(uint64(r.Level)) {
 			m.checkNoStoreEvery()
 		}
 		load.compare()
