@@ -6,12 +6,18 @@ import (
 	"time"
 )
 
-// A loop spends most of its time storing if, for more than half of that time, some worker hashes
-// or uploads its variables, and if its code runs for a shorter time than that. Tasks that overlap
-// count once. Suppose that 100 members store for 0.2 s each, while one computes for 10 s: that is
-// 0.2 s of storing, not 20 s. A process also encodes the variables, which counts as running here,
-// so the measure errs towards silence.
+// Workers measure only the hashing and uploading of variables, which is the smaller part of storing.
+// Before it, the process encodes them and hands them over, which counts as running here. For a
+// stencil of 64 MiB that takes four times as long as the upload.
+//
+// So a loop deserves the advice if its uploads exceed a tenth of two times:
+//   - The elapsed time, in which uploads that overlap count once. Suppose that 100 members upload
+//     together for 0.2 s, while one computes for 10 s: that is 0.2 s of storing, not 20 s.
+//   - The sum of the running times. On many slots, some task is uploading at almost any moment, even
+//     if each one computes for 10 s and uploads for 0.2 s.
 const (
+	// uploadDivisor gives that tenth.
+	uploadDivisor = 10
 	// A period of measurement lasts at least so long, and at least so many rounds.
 	periodTime   = 4 * time.Second
 	periodRounds = 3
@@ -21,8 +27,8 @@ const (
 	maxSilence = time.Minute
 )
 
-// LoopAdvice is the notice for a loop that spends most of its time storing.
-const LoopAdvice = "this loop spends most of its time storing variables; with --store-every 1m (StoreEvery) " +
+// LoopAdvice is the notice for a loop that spends much of its time storing.
+const LoopAdvice = "this loop spends much of its time storing variables; with --store-every 1m (StoreEvery) " +
 	"it stores them once a minute, and repeats the rounds since then after a loss"
 
 // LoopTask describes a task of a loop whose report has just arrived.
@@ -32,7 +38,7 @@ type LoopTask struct {
 	Running, Storing time.Duration // the second has followed the first, and has just ended
 }
 
-// Loops finds the loops that spend most of their time storing. The zero value is ready, and safe
+// Loops finds the loops that spend much of their time storing. The zero value is ready, and safe
 // for concurrent use.
 type Loops struct {
 	mu      sync.Mutex
@@ -43,10 +49,11 @@ type Loops struct {
 
 // period is the present measurement of a loop.
 type period struct {
-	began            time.Time
-	firstRound       uint64
-	running, storing cover
-	slowBefore       int // number of slow periods just before this one
+	began                  time.Time
+	firstRound             uint64
+	storing                cover
+	runningSum, storingSum time.Duration
+	slowBefore             int // number of slow periods just before this one
 }
 
 // cover is the time in which at least one of several spans has lasted. The spans come roughly in
@@ -64,7 +71,7 @@ func (c *cover) add(end time.Time, length time.Duration) {
 }
 
 func newPeriod(now time.Time, round uint64, slowBefore int) *period {
-	return &period{began: now, firstRound: round, running: cover{until: now}, storing: cover{until: now}, slowBefore: slowBefore}
+	return &period{began: now, firstRound: round, storing: cover{until: now}, slowBefore: slowBefore}
 }
 
 // IsMeasuring reports whether a task that has stored nothing can matter to Add.
@@ -94,14 +101,15 @@ func (l *Loops) Add(t LoopTask, now time.Time) bool {
 		return false
 	}
 	l.newest = now
-	p.running.add(now.Add(-t.Storing), t.Running)
+	p.runningSum += t.Running
+	p.storingSum += t.Storing
 	p.storing.add(now, t.Storing)
 	elapsed := now.Sub(p.began)
 	if elapsed < periodTime || t.Round < p.firstRound+periodRounds {
 		return false
 	}
 	delete(l.periods, t.Loop)
-	isSlow := p.storing.total > elapsed/2 && p.storing.total > p.running.total
+	isSlow := p.storing.total > elapsed/uploadDivisor && p.storingSum > p.runningSum/uploadDivisor
 	switch {
 	case !isSlow:
 		return false

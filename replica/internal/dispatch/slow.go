@@ -20,7 +20,7 @@ func (d *Dispatcher) warnIfSlow(c *api.Complete) {
 	}
 }
 
-// adviseStoreEvery gives one report a notice if its loop spends most of its time storing. The loop
+// adviseStoreEvery gives one report a notice if its loop spends much of its time storing. The loop
 // keeps that notice for its user.
 func (d *Dispatcher) adviseStoreEvery(c *api.Complete) {
 	matters := c.Storing > 0 || d.loops.IsMeasuring()
