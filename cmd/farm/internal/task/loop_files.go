@@ -87,6 +87,7 @@ func (f *loopFolder) endWatch() {
 // namespace. Below feature level 10, only these cells have files.
 func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[string]*tasks.Info) (err error) {
 	f.endWatch()
+	isInterrupted := ctx.Err() != nil // the caller reports that
 	switch {
 	case f.dir == "" && l.FileBytes > 0:
 		f.tellMissing(l.ID, l.FilesLostRound)
@@ -95,7 +96,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 	case f.dir != "" && !l.KeepFiles:
 		f.io.Message("warning: there are no files for %s, because loop %s was started without --out-dir or --keep-files", f.dir, l.ID)
 		return nil
-	case f.dir != "" && ctx.Err() != nil:
+	case f.dir != "" && isInterrupted:
 		f.io.Message("%s can lack the newest files; to write them: %s", f.dir, argv.Quote([]string{"farm", "task", "wait", "--out-dir", f.dir, l.ID}))
 		return nil
 	}
