@@ -35,6 +35,24 @@ var needed = map[string][]string{
 		"scheduler.OpenStep.StoreEvery", "scheduler.Complete.Stretch", "scheduler.Complete.Draft", "scheduler.DraftLost",
 		"scheduler.Draft", "scheduler.State.DraftOf", "scheduler.StretchInfo", "scheduler.StepInfo.StretchInfo", "scheduler.StepDetails.StretchInfo",
 	},
+	"the leader shows the stores and losses of a loop": {
+		"scheduler.StepInfo.FailedRound", "scheduler.StepDetails.FailedRound",
+		"scheduler.StepInfo.LastLoss", "scheduler.StepDetails.LastLoss",
+		"scheduler.StepInfo.Losses", "scheduler.StepDetails.Losses",
+		"scheduler.StepInfo.LossesInRow", "scheduler.StepDetails.LossesInRow",
+		"scheduler.StepInfo.RunningRound", "scheduler.StepDetails.RunningRound",
+		"scheduler.StepInfo.StoreEvery", "scheduler.StepDetails.StoreEvery",
+		"scheduler.StepInfo.StoredAt", "scheduler.StepDetails.StoredAt",
+		"scheduler.StepInfo.StoresBecause", "scheduler.StepDetails.StoresBecause",
+		"scheduler.StepInfo.Storing", "scheduler.StepDetails.Storing",
+	},
+	"the status leaves out the failures that a job has replaced or a user has removed": {
+		"scheduler.Handling", "scheduler.Unhandled", "scheduler.Replaced", "scheduler.Dismissed", "scheduler.TaskRecord.Handling",
+	},
+	"the benchmarks of the engines compare cells with these compiled functions": {
+		"engine/bench/programs.Heap", "engine/bench/programs.Iterate", "engine/bench/programs.Mirrors",
+		"engine/bench/programs.Records", "engine/bench/programs.Rotate",
+	},
 	"the leader shows what a loop keeps of its rounds": {
 		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
 	},

@@ -126,6 +126,9 @@ func TestMoreDraftsThanChildren(t *testing.T) {
 }
 
 func TestOutgrownKeeperEncodes(t *testing.T) {
+	if raceDetector {
+		t.Skip("the race detector needs more memory than a child can have")
+	}
 	s := startStretch(t, func(c *Setup) { c.Memory, c.Limits.MemoryBytes, c.Parts = 4<<30, 128<<20, newMemoryParts() })
 	s.create("a", `import "bytes"; list := [][]byte{bytes.Repeat([]byte{1}, 1<<17)}`)
 	for round := 1; round <= 3; round++ {
@@ -139,6 +142,9 @@ func TestOutgrownKeeperEncodes(t *testing.T) {
 }
 
 func TestKeeperWithoutMemoryIsALoss(t *testing.T) {
+	if raceDetector {
+		t.Skip("the race detector needs more memory than a child can have")
+	}
 	s := startStretch(t, func(c *Setup) { c.Limits.MemoryBytes = 128 << 20 })
 	s.create("a", `import "bytes"; list := bytes.Repeat([]byte{1}, 1<<17)`)
 	s.run("a", "list[0]++")
