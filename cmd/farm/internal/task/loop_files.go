@@ -87,7 +87,7 @@ func (f *loopFolder) endWatch() {
 // namespace. Below feature level 10, only these cells have files.
 func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[string]*tasks.Info) (err error) {
 	f.endWatch()
-	isInterrupted := ctx.Err() != nil // the caller reports that
+	isInterrupted := ctx.Err() != nil
 	switch {
 	case f.dir == "" && l.FileBytes > 0:
 		f.tellMissing(l.ID, l.FilesLostRound)
@@ -98,7 +98,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 		return nil
 	case f.dir != "" && isInterrupted:
 		f.io.Message("%s can lack the newest files; to write them: %s", f.dir, argv.Quote([]string{"farm", "task", "wait", "--out-dir", f.dir, l.ID}))
-		return nil
+		return nil //nolint:nilerr // the caller reports the interruption
 	}
 	if f.files == nil {
 		f.begin(l)
