@@ -3,6 +3,7 @@ package examples
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +16,10 @@ import (
 	"farm/localfarm"
 )
 
-const operatePage = "../docs/operate.md"
+const (
+	operatePage = "../docs/operate.md"
+	backupPage  = "../docs/backup.md"
+)
 
 // site has the three machines of docs/operate.md. Each machine is a folder, and its addresses are ports on loopback.
 type site struct {
@@ -63,6 +67,7 @@ while_node_runs_await() {
 
 func newSite(t *testing.T) *site {
 	s := &site{T: t, dir: t.TempDir(), prelude: standIns, steps: stepsByHeading(t, operatePage)}
+	maps.Copy(s.steps, stepsByHeading(t, backupPage))
 	if _, err := localfarm.Build(s.dir); err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +207,8 @@ func (s *site) stop() {
 	}
 }
 
-// TestOperatePages follows the steps of docs/operate.md through the life of one farm.
+// TestOperatePages follows the steps of docs/operate.md through the life of one farm, and then
+// restores that farm as docs/backup.md describes.
 func TestOperatePages(t *testing.T) {
 	s := newSite(t)
 	start := s.section("Start a farm of several machines", 4)
@@ -249,7 +255,7 @@ func TestOperatePages(t *testing.T) {
 	replace(3)
 	s.awaitThreeVoters()
 
-	s.run(1, s.section("Backup", 1)[0])
+	s.run(1, "farm backup farm.backup")
 	restore := s.section("Restore the whole farm", 4)
 	s.run(1, restore[0])
 	s.onEach(restore[1])

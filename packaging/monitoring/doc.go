@@ -1,3 +1,3 @@
 // Package monitoring contains alert rules for Prometheus and a dashboard for Grafana. Its tests run
-// them, and the configuration in docs/operate.md, with a real Prometheus and a real farm.
+// them, and the configuration in docs/monitoring.md, with a real Prometheus and a real farm.
 package monitoring

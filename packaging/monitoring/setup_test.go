@@ -21,7 +21,6 @@ import (
 const (
 	page        = "../../docs/monitoring.md"
 	metricsPage = "../../docs/reference/metrics.md"
-	setupPage   = "../../docs/operate.md"
 )
 
 // watchedFarm is a secured farm of three processes, and a Prometheus that scrapes it.
@@ -110,7 +109,7 @@ func (f *watchedFarm) write(name, text string) (path string) {
 
 // block returns the first block of code in a language in the steps for Prometheus.
 func (f *watchedFarm) block(language string) string {
-	_, steps, _ := strings.Cut(f.read(setupPage), "## Graph the queue\n")
+	_, steps, _ := strings.Cut(f.read(page), "## Graph the queue\n")
 	_, rest, _ := strings.Cut(steps, "```"+language+"\n")
 	code, _, _ := strings.Cut(rest, "```")
 	return code
