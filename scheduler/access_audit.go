@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -96,7 +97,7 @@ func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
 			out = append(out, l.event(class, position))
 		}
 	}
-	slices.SortFunc(out, func(a, b AuditEvent) int { return compare(a.Number, b.Number) })
+	slices.SortFunc(out, func(a, b AuditEvent) int { return cmp.Compare(a.Number, b.Number) })
 	return out[:min(len(out), limit)]
 }
 

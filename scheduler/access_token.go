@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
+	"farm/internal/work/tokenid"
 )
 
 // Limits of tokens.
@@ -54,7 +55,7 @@ type Grant struct {
 }
 
 // TokenID returns the public ID of a token, such as "alice.3f9a12c4".
-func TokenID(name string, key Fingerprint) string { return fmt.Sprintf("%s.%x", name, key[:4]) }
+func TokenID(name string, key Fingerprint) string { return tokenid.Of(name, key) }
 
 // CreateToken creates a token.
 type CreateToken struct {

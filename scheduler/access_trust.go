@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/internal/work/tokenid"
 )
 
 // Stage is the progress of a farm from open to secured. It never decreases.
@@ -59,7 +60,7 @@ type Secure struct {
 }
 
 // FirstToken is the name of the token that Secure creates.
-const FirstToken = "admin"
+const FirstToken = tokenid.FirstName
 
 // Rotate replaces the authority by one that it has signed.
 type Rotate struct {

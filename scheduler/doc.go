@@ -49,7 +49,7 @@
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
 //
-// step.go passes each command to its rule, and state.go loads and stores the state. The names of most
+// apply.go passes each command to its rule, and state.go loads and stores the state. The names of most
 // other files begin with their subject: task, transaction, job, worker, queue, retention, namespace,
 // deployment, blob, access or query.
 //

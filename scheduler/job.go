@@ -98,6 +98,8 @@ func (s *State) loadJob(b []byte) error {
 	return err
 }
 
+// decodeJob reads the record of a job. Each optional field is a prefix, and their order is fixed.
+// Do not add another prefix: give new fields tags, as stepRecord.appendTagged does.
 func decodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
 	by, usage, _, v := readRecordHead(r)

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -219,7 +220,7 @@ func (s *State) withSecondAttempts() (list []*TaskRecord) {
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(b.SecondAttempt().seq, a.SecondAttempt().seq) })
+	slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(b.SecondAttempt().seq, a.SecondAttempt().seq) })
 	return list
 }
 
@@ -345,7 +346,7 @@ func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map
 			}
 		}
 	}
-	slices.SortFunc(stragglers, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
+	slices.SortFunc(stragglers, func(a, b *TaskRecord) int { return cmp.Compare(a.seq, b.seq) })
 	return stragglers, surveys
 }
 

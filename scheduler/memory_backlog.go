@@ -211,7 +211,7 @@ func (s *State) resumesTimer(next ownerKey, parent *TaskRecord) bool {
 	return owner == next
 }
 
-// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have steps without a delay: a
+// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have links without a delay: a
 // message, or a start time that has passed.
 func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
 	for range deepestBacklog + 1 {

@@ -122,7 +122,7 @@ func TestOutageIsABacklog(t *testing.T) {
 	}
 }
 
-// The timers are the backlog. Each step sends a message and sets its successor.
+// The timers are the backlog. Each link sends a message and sets its successor.
 func TestTimersGoOnBeyondReserve(t *testing.T) {
 	const days = deepestBacklog + 3
 	f := newSmallFarm(t, shopMemory/4, 1)
@@ -228,7 +228,7 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 	}
 }
 
-// Each delayed payment leaves a delayed mail for a dead worker, which looks like the next step of a timer.
+// Each delayed payment leaves a delayed mail for a dead worker, which looks like the next link of a timer.
 func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	for f.state.Step(&Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: Run, Delay: second}).Code == OK {

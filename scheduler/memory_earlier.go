@@ -76,7 +76,7 @@ func (id backlogID) undelayed() backlogID {
 	return id
 }
 
-// continuesTimer reports whether a subtask is the next step of lastTimer, which can be nil. Only a direct successor of the
+// continuesTimer reports whether a subtask is the next link of lastTimer, which can be nil. Only a direct successor of the
 // same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
 func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {
 	if lastTimer == nil || !child.startsLate() {

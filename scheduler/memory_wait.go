@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -146,7 +147,7 @@ func (s *State) endMemoryWaits(previous int64) {
 		return
 	}
 	lines := slices.Clone(s.memory.waits)
-	slices.SortFunc(lines, func(a, b *memoryLine) int { return compare(a.tasks[0].task.Order, b.tasks[0].task.Order) })
+	slices.SortFunc(lines, func(a, b *memoryLine) int { return cmp.Compare(a.tasks[0].task.Order, b.tasks[0].task.Order) })
 	for _, l := range lines {
 		for free := s.freeFor(l.backlog); free > 0 && len(l.tasks) > 0 && s.mayDo(releasing); {
 			t := l.tasks[0].task

@@ -1,6 +1,9 @@
 package scheduler
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // One event can concern all live tasks: a common deadline, a cancelled job, a corrected calendar. A
 // node must store all changes of a log entry together, and has no memory for a second copy of its
@@ -120,7 +123,7 @@ func (s *State) runningWhere(selects func(*TaskRecord) bool) (list []*TaskRecord
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })
+	slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(b.Order, a.Order) })
 	return list
 }
 
@@ -145,7 +148,7 @@ func (s *State) takesTurn(t *TaskRecord) bool {
 func (s *State) offerTurns() {
 	list := s.pending.turns
 	s.pending.turns = nil
-	slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 	for _, t := range slices.Compact(list) {
 		switch {
 		case t.State != Queued:

@@ -59,7 +59,7 @@ func (s *State) startTimersAhead(t *TaskRecord) {
 		}
 	}
 	slices.SortFunc(due, func(a, b *TaskRecord) int {
-		return cmp.Or(cmp.Compare(s.startOf(a), s.startOf(b)), compare(a.Order, b.Order))
+		return cmp.Or(cmp.Compare(s.startOf(a), s.startOf(b)), cmp.Compare(a.Order, b.Order))
 	})
 	for _, x := range due {
 		if x.isDelayed() && s.mayDo(hastening) { // it can be in the list twice

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -125,7 +126,7 @@ func (s *State) Assigned(worker string) []*TaskRecord {
 // assigned returns the tasks of the worker in the order of their assignment.
 func (w *Worker) assigned() []*TaskRecord {
 	out := slices.Clone(w.tasks)
-	slices.SortFunc(out, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
+	slices.SortFunc(out, func(a, b *TaskRecord) int { return cmp.Compare(a.seq, b.seq) })
 	return out
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -228,7 +229,7 @@ func TestShelvesLikeSortedList(t *testing.T) {
 func checkNewestFirst(t *testing.T, a *shelves, want []shelved, limit int) {
 	t.Helper()
 	slices.SortFunc(want, func(a, b shelved) int { return strings.Compare(a.id, b.id) })
-	slices.SortStableFunc(want, func(a, b shelved) int { return compare(uint64(b.at), uint64(a.at)) })
+	slices.SortStableFunc(want, func(a, b shelved) int { return cmp.Compare(b.at, a.at) })
 	for last := (listed{at: Retention}); len(want) > 0; {
 		n := min(limit, len(want))
 		if got := a.tasksBehind(last.at, last.id, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {

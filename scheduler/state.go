@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -248,7 +249,7 @@ func Load(rec Records) (*State, error) {
 
 // loadLive puts the decoded live tasks into their places.
 func (s *State) loadLive(live []*TaskRecord) error {
-	slices.SortFunc(live, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	slices.SortFunc(live, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 	for _, t := range live {
 		if err := s.loadTask(t.in(s.rec)); err != nil {
 			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
@@ -518,14 +519,4 @@ func (s *State) touch(t *TaskRecord) {
 		t.dirty = true
 		s.dirtyTasks = append(s.dirtyTasks, t)
 	}
-}
-
-func compare(a, b uint64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

@@ -7,9 +7,12 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// A step runs one task, its cell, in each namespace of a group. Its messages are the subtasks of
-// the cells and their subtasks, without timers. (The method Step has nothing to do with it.) A job
-// would not serve as its record: a job has one program, takes no methods, and keeps all its tasks.
+// A step runs one task in each namespace of a group. As in the API, that task is called a cell here
+// even if it calls a compiled method. The step's messages are all descendants of its cells, except
+// for timers. A part is the step's share of one namespace: the cell, and the messages that run there.
+//
+// The method State.Step in apply.go is unrelated. A job could not serve as the record of a step,
+// because a job has one program, takes no methods, and keeps all its tasks.
 //
 // The client of a plain step submits the cells, because each can have its own code, and because the
 // farm may lack space for all at once. A loop is a step whose cells the farm creates, once a round.

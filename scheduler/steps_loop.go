@@ -10,6 +10,21 @@ import (
 // A loop begins a round when all cells and messages of the round before have succeeded. Nothing
 // grows with the rounds: each cell replaces the finished cell of its namespace, and messages are
 // not kept (see storeFinished). Only the journal has something of earlier rounds (see journal.go).
+//
+// A loop stores no state of its own. The state follows from its counters, and loopState sums it up:
+//
+//	state            condition                      next event
+//	between rounds   round == done                  the next round begins at once
+//	creating cells   round > done, lacksCells       each log entry creates a portion of the cells
+//	in a round       round > done, live > 0         the waves of messages run one after the other
+//	failed           needsRepair, nothing can run   the user resumes, retries or removes the failures
+//	stopped          isStopped                      the user continues it, or it expires
+//	succeeded        hasSucceeded                   its record moves to the disk
+//	undone, removed  undone or ending               its tasks are removed, see steps_end.go
+//
+// For example, a loop with round 8 and done 7 has completed seven rounds. A stop sets stopping, but
+// the loop counts as stopped only when round 8 has ended too. Within a stretch, done stays at the
+// last stored round while round goes on (see steps_stretch.go).
 
 func (x *stepRecord) hasSucceeded() bool { return x.agreed || x.done == x.rounds }
 func (x *stepRecord) isStopped() bool    { return x.stopping && x.done == x.round && x.failed == 0 }
@@ -109,14 +124,19 @@ func (s *State) createCells(x *stepRecord) {
 	for x.lacksCells() && !x.refused && s.mayDo(stepping) {
 		position := int(x.created)
 		cell, r := s.cellOf(x, position)
-		// A round that has begun must end, because only that frees the memory of its messages.
-		if r.Code == OK && position == 0 && s.memoryIsFull() && s.addsToBacklog(cell) {
+		// Full memory holds up only the first cell of a round. A round that has begun must end,
+		// because only its end frees the memory of its messages.
+		beginsRound := r.Code == OK && position == 0
+		if beginsRound && s.memoryIsFull() && s.addsToBacklog(cell) {
 			r = s.lackOfMemory(x.by)
 		}
 		if !s.mayCreateCell(x, r) {
 			return
 		}
-		if !x.stretch.isOpen() || x.round-1 > x.done { // after a loss, the stored round has the results again
+		// The cells of the last stored round stay during a stretch. If the stretch is lost, their
+		// results are the newest again.
+		followsStoredRound := x.stretch.isOpen() && x.round-1 <= x.done
+		if !followsStoredRound {
 			s.forgetCell(x, x.round-1, position)
 		}
 		s.createCell(x, cell)
@@ -125,7 +145,7 @@ func (s *State) createCells(x *stepRecord) {
 }
 
 // mayCreateCell records the result of checking a cell, and reports whether it is OK. A stretch cannot
-// wait for a repair, so an ordinary round must meet that refusal again.
+// wait for a repair, so a lasting refusal drops it. The loop then fails in an ordinary round.
 func (s *State) mayCreateCell(x *stepRecord, r Result) bool {
 	x.refusal = r.Detail
 	if r.Code == OK {
@@ -146,7 +166,8 @@ func (s *State) forgetCell(x *stepRecord, round uint64, position int) {
 	}
 }
 
-// createCell charges the code too. Each cell stores a copy, and a large one is not in its footprint.
+// createCell creates a cell, and charges it to the portion of this log entry. It charges the code
+// separately, because each cell stores a copy, and the footprint of a task leaves out large code.
 func (s *State) createCell(x *stepRecord, cell *Submit) {
 	s.spend(stepping, s.createTask(cell, nil, x.by))
 	s.entry.spent[stepping] += uint64(len(cell.Body))
@@ -154,7 +175,7 @@ func (s *State) createCell(x *stepRecord, cell *Submit) {
 
 // cellOf returns the submission of a cell in the current round, and checks it like a client's.
 func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
-	c := x.task.in(x.id, x.group[position]) // no client could use the real ID
+	c := x.task.in(x.id, x.group[position]) // the checks would refuse the cell's own ID, so it comes later
 	c.Options = c.Options.clone()
 	c.Options.Needs = x.withLevel(c.Options.Needs)
 	s.SetDetached(c)

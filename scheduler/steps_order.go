@@ -37,7 +37,7 @@ func (m heldMessage) Before(o heldMessage) bool {
 	if !a.inLoop {
 		return a.sent < b.sent
 	}
-	return cmp.Or(compare(a.wave, b.wave), compare(a.sender, b.sender), compare(a.parent, b.parent), compare(a.sent, b.sent)) < 0
+	return cmp.Or(cmp.Compare(a.wave, b.wave), cmp.Compare(a.sender, b.sender), cmp.Compare(a.parent, b.parent), cmp.Compare(a.sent, b.sent)) < 0
 }
 
 func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex }

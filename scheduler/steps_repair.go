@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/work/source"
@@ -36,7 +37,7 @@ func (s *State) countsAsRepair(l *trail, t *TaskRecord) bool {
 		return false
 	}
 	i, isOpenLoop := slices.BinarySearchFunc(s.steps.loops, l.steps[at].serial, func(x *stepRecord, serial uint64) int {
-		return compare(x.serial, serial)
+		return cmp.Compare(x.serial, serial)
 	})
 	if !isOpenLoop || !s.steps.loops[i].needsRepair() {
 		return false

@@ -66,7 +66,7 @@ func (w wakingStep) Before(o wakingStep) bool {
 
 func (w wakingStep) Position() *heap.Position { return &w.step.wakeIndex }
 
-func compareSerials(a, b *stepRecord) int { return compare(a.serial, b.serial) }
+func compareSerials(a, b *stepRecord) int { return cmp.Compare(a.serial, b.serial) }
 
 // find returns an open step, a copy of a closed one, or nil. It panics if a record is damaged.
 func (l *stepStore) find(id string) *stepRecord {

@@ -79,7 +79,7 @@ func (s *State) earlyEffect(t *TaskRecord, c *Complete) string {
 	}
 	for _, child := range c.Submits {
 		switch {
-		case s.isTimerStep(child, t):
+		case s.isTimerLink(child, t):
 			return "set or cancel timers"
 		case !strings.Contains(child.ID, "/"):
 			return "choose the IDs of tasks"

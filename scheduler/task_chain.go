@@ -2,15 +2,16 @@ package scheduler
 
 import "slices"
 
-// In a chain, each task submits the next one. TaskRecord.Depth counts the steps, and its limit stops a runaway recursion.
+// In a chain, each task submits the next one. These tasks are the links of the chain.
+// TaskRecord.Depth counts them, and its limit stops a runaway recursion.
 //
-// A chain with delays is a timer, and has no end. A delayed step therefore begins the count again once that has reached
-// MaxDepth. The step also begins a new trace, so nothing grows with the age of a timer.
+// A chain with delays is a timer, and has no end. Once the count has reached MaxDepth, a delayed link
+// therefore resets it. That link also begins a new trace, so nothing grows with the age of a timer.
 
 // Limits of chains.
 const (
 	MaxDepth        = 1000      // parents above a task without a namespace, below the level endlessTimers
-	MaxMessageDepth = 1_000_000 // parents above any other task, such as the next step of a simulation
+	MaxMessageDepth = 1_000_000 // parents above any other task, such as a message of a simulation
 )
 
 // depthAllowed checks that the chains of a task's submissions are not too long.
@@ -21,7 +22,7 @@ func (s *State) depthAllowed(t *TaskRecord, submits []*Submit) Result {
 	if s.Level < endlessTimers {
 		return refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
 	}
-	if slices.ContainsFunc(submits, func(c *Submit) bool { return !s.isTimerStep(c, t) }) {
+	if slices.ContainsFunc(submits, func(c *Submit) bool { return !s.isTimerLink(c, t) }) {
 		return refuse(Limit, "the task is step %d of a chain, which is the limit: end the recursion, or give its subtasks a delay", t.Depth)
 	}
 	return Result{Code: OK}
@@ -38,16 +39,16 @@ func maxDepth(level uint64, submits []*Submit) uint32 {
 	return MaxMessageDepth
 }
 
-// isTimerStep reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
-// have passed already, because a step can take longer than the period of its timer.
-func (s *State) isTimerStep(c *Submit, parent *TaskRecord) bool {
+// isTimerLink reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
+// have passed already, because a link can take longer than the period of its timer.
+func (s *State) isTimerLink(c *Submit, parent *TaskRecord) bool {
 	startsLater := c.Options != nil && c.Options.At > 0 && s.logTime(c.Options.At) > parent.Submitted
 	return c.Delay > 0 || startsLater
 }
 
 // restartsChain reports whether a subtask begins the count of its chain again.
 func (s *State) restartsChain(c *Submit, parent *TaskRecord) bool {
-	return s.Level >= endlessTimers && parent.Depth >= MaxDepth && s.isTimerStep(c, parent)
+	return s.Level >= endlessTimers && parent.Depth >= MaxDepth && s.isTimerLink(c, parent)
 }
 
 // depthOf returns the Depth of a new subtask. It is never 0, which means that a client has submitted the task.

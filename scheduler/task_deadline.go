@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/work/source"
@@ -91,7 +92,7 @@ func (s *State) failOverdue() {
 	if leavesSome {
 		late = append(late, s.runningWhere(s.isOverdue)...)
 	}
-	slices.SortFunc(late, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })
+	slices.SortFunc(late, func(a, b *TaskRecord) int { return cmp.Compare(b.Order, a.Order) })
 	for _, t := range late {
 		if !t.State.Final() { // the end of another task can have ended this one
 			s.failAtDeadline(t)

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func (h *history) checkDependents(s *State) error {
 		}
 	}
 	for id, list := range waiting {
-		slices.SortFunc(list, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+		slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 		if !slices.Equal(list, s.dependencies.waiting[id]) || s.tasks[id] == nil {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), id, len(s.dependencies.waiting[id]))
 		}

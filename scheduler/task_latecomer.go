@@ -47,7 +47,7 @@ func newLatecomers() latecomers {
 // routeList has tasks by their route, and then by their Order.
 type routeList map[route][]*TaskRecord
 
-func compareOrders(a, b *TaskRecord) int { return compare(a.Order, b.Order) }
+func compareOrders(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) }
 
 func (l routeList) add(t *TaskRecord) {
 	if r := t.route(); r.from != "" {
@@ -84,7 +84,7 @@ func removeSorted[K comparable](lists map[K][]*TaskRecord, key K, t *TaskRecord,
 }
 
 func comparePlaces(a, b *TaskRecord) int {
-	return cmp.Or(compare(a.sending().place, b.sending().place), compareOrders(a, b))
+	return cmp.Or(cmp.Compare(a.sending().place, b.sending().place), compareOrders(a, b))
 }
 
 func (t *TaskRecord) isLatecomer() bool { return t.sending().place != 0 }

@@ -1,6 +1,9 @@
 package scheduler
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // The line of a namespace is NamespaceRecord.tasks: first the running tasks, then the queued ones by
 // TaskRecord.Order. A task that has left a line and returns keeps its Order, so it gets ahead of
@@ -18,7 +21,7 @@ func (t *TaskRecord) holdsPlaces() bool {
 func compareInLine(a, b *TaskRecord) int {
 	switch {
 	case a.holdsPlaces() == b.holdsPlaces():
-		return compare(a.Order, b.Order)
+		return cmp.Compare(a.Order, b.Order)
 	case a.holdsPlaces():
 		return -1
 	}

@@ -1,6 +1,9 @@
 package scheduler
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // messageList has the live calls of methods that other tasks have submitted, by their namespaces. Unlike a line, it includes
 // the timers. The order within a namespace differs between replicas, so a rule must sort them.
@@ -73,7 +76,7 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	s.clearNamespace(n, t)
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
 	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
-	slices.SortFunc(own, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	slices.SortFunc(own, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID}, own)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)

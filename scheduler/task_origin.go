@@ -43,7 +43,7 @@ func (s *State) setOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
 	if parent.Parent == "" && parent.Job == "" && usesNamespace {
 		origin = parent.ID
 	}
-	if s.Level >= messageOrigins && origin != "" && !s.isTimerStep(c, parent) {
+	if s.Level >= messageOrigins && origin != "" && !s.isTimerLink(c, parent) {
 		t.options().origin = origin
 	}
 }

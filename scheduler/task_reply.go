@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/work/source"
@@ -68,7 +69,7 @@ func (s *State) hasOutcomeFor(reply *TaskRecord) bool {
 // waitAgain undoes dependencies.take for a reply.
 func (d *dependencies) waitAgain(reply *TaskRecord) {
 	id := reply.tie().request
-	i, _ := slices.BinarySearchFunc(d.waiting[id], reply, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	i, _ := slices.BinarySearchFunc(d.waiting[id], reply, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 	d.waiting[id] = slices.Insert(d.waiting[id], i, reply)
 }
 

@@ -96,7 +96,7 @@ func (s *State) recordSource(t *TaskRecord, c *Submit, parent *TaskRecord) {
 	}
 	startsLate, awaited := t.startsLate(), c.Awaited && !c.scheduled
 	if parent != nil {
-		startsLate = s.isTimerStep(c, parent)
+		startsLate = s.isTimerLink(c, parent)
 		awaited = t.Job != "" && t.Job == parent.Job && parent.facts.awaited
 	}
 	t.facts = taskFacts{source: t.classify(c.scheduled, startsLate), awaited: awaited}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/wire"
@@ -171,7 +172,7 @@ func (s *State) endTies(namespace string, remover *TaskRecord) {
 		return
 	}
 	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.Source().Tied() })
-	slices.SortFunc(tied, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	slices.SortFunc(tied, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
 	s.cancelCalls(pendingEvent{name: namespace, remover: remover.ID, state: onlyTied}, tied)
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/wire"
@@ -104,7 +105,7 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 	if len(tasks) == 0 || s.pause.on {
 		return false
 	}
-	slices.SortFunc(tasks, func(a, b *TaskRecord) int { return compare(a.seq, b.seq) })
+	slices.SortFunc(tasks, func(a, b *TaskRecord) int { return cmp.Compare(a.seq, b.seq) })
 	w := s.workers.get(c.Worker)
 	newest := uint64(0)
 	for _, t := range w.tasks {

@@ -9,12 +9,13 @@ import (
 	"farm/scheduler"
 )
 
-// This file covers tasks that pass their unique key to their next step.
+// This file covers tasks that pass their unique key to the next link of their chain.
 
 // timerLevel is the feature level from which keys pass on, transactions stand aside, and a retry ends each wait.
 const timerLevel = 7
 
-// opTick is the operation of a task that submits its next step with a delay, up to maxDepth. All steps have the same unique key.
+// opTick is the operation of a task that submits the next link of its chain with a delay, up to
+// maxDepth. All links have the same unique key.
 const opTick = "tick"
 
 // addTimers adds timers to every second plan. It has its own random generator, so that the rest of the plan stays the same.
@@ -29,19 +30,19 @@ func (d *planner) addTimers() {
 	}
 }
 
-// keyOfTick returns the unique key of a step. Each step holds it in its own way.
+// keyOfTick returns the unique key of a link. Each link holds it in its own way.
 func keyOfTick(id string) string {
 	return "timer/" + []string{"queued", "running", "running", "300ms", "2s"}[hashOf(id)%5]
 }
 
-// nextTick returns the tasks that a step submits.
+// nextTick returns the tasks that a link submits.
 func nextTick(parent string) []child {
 	if strings.Count(parent, "/") == maxDepth {
 		return nil
 	}
 	id := parent + "/1"
-	step := work{op: opTick, n: strings.Count(id, "/")} // a key for a period does not pass to the same work
-	return []child{{id: id, work: step, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
+	link := work{op: opTick, n: strings.Count(id, "/")} // a key for a period does not pass to the same work
+	return []child{{id: id, work: link, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
 }
 
 // losesKey reports whether another task keeps the unique key of a subtask, and checks that the subtask then does not exist.

@@ -8,6 +8,14 @@ import (
 	"farm/worker/internal/workdir"
 )
 
+// A warm process serves many tasks, and each can leave something behind: files, a larger heap or
+// running goroutines. These remains can make an innocent task fail. If they could explain a failure,
+// the worker does not report it, but runs the task again in a new process.
+//
+// For example, input 7 of a job leaks a goroutine that keeps allocating, and input 8 then exceeds the
+// memory limit. Input 8 runs again in a new process, and only a failure there counts. If input 8
+// returns an error instead, the worker reports that error at once.
+
 // foreignOutput follows output that may not belong to its task.
 const foreignOutput = "farm: goroutines of earlier calls were still running in this process, so some of this output may be theirs"
 

@@ -1,0 +1,11 @@
+// Package tokenid forms the public IDs of tokens. The scheduler stores these IDs, and a local farm
+// needs one before its nodes start.
+package tokenid
+
+import "fmt"
+
+// FirstName is the name of a farm's first token.
+const FirstName = "admin"
+
+// Of returns the ID of the token with a name and the fingerprint of a key, such as "alice.3f9a12c4".
+func Of(name string, key [32]byte) string { return fmt.Sprintf("%s.%x", name, key[:4]) }
