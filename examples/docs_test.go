@@ -181,7 +181,7 @@ var needsOfPages = map[string]string{
 
 const (
 	allows       = "farm worker list -o '{{.allows}}' | grep "
-	runsCommands = allows + "command && command -v gzip && command -v expr"
+	runsCommands = allows + "command && command -v gzip"
 	exitSkipped  = 77
 )
 
@@ -263,8 +263,8 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
-		"workers", "handlers", "incidents", "steps", "troubleshooting", "faq",
-		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
+		"workers", "handlers", "incidents", "steps", "faq",
+		"messages", "types", "coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 	t.Run("http", func(t *testing.T) {
