@@ -708,33 +708,38 @@ func (x *Session) namespaceUpdate(s *scheduler.State, space string) *api.Load {
 // were no longer assigned to it.
 func (x *Session) RevokedAtStart() int { return x.revokedAtStart }
 
-// resync compares the attempts of a worker that has just connected with the state. It sends the
-// tasks that the worker lacks, and revokes attempts that no longer belong to it.
+// resync compares the attempts of a worker that has just connected with the state. It revokes the
+// attempts that the worker holds without right, and then sends the tasks that it lacks.
+//
+// The order matters. A namespace that is in use ignores the content that comes with a task. So that
+// task could run on the changes of a revoked attempt, and report before the revocation arrives.
 func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 	held := map[scheduler.AttemptRef]bool{} // a stream can break between a new attempt of a task and the end of the old one
 	for _, h := range hello.Holds {
 		held[scheduler.AttemptRef{Task: h.Task, Number: h.Attempt}] = true
 	}
-	for _, t := range s.Assigned(x.worker) {
-		current := scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}
-		if !held[current] {
+	assigned, outdated := s.Assigned(x.worker), maps.Clone(held)
+	for _, t := range assigned {
+		delete(outdated, scheduler.AttemptRef{Task: t.ID, Number: t.Attempt})
+	}
+	x.revokedAtStart = len(outdated)
+	for _, a := range slices.SortedFunc(maps.Keys(outdated), compareAttempts) {
+		x.revoke(a.Task, a.Number, "")
+	}
+	for _, t := range assigned {
+		if !held[scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}] {
 			x.assign(s, t)
 			continue
 		}
-		delete(held, current)
 		x.assigned[t.ID] = t.Attempt
 		if t.Home() != "" && s.Head(t.Namespace) == t {
 			x.versions[t.Namespace] = s.Namespace(t.Namespace).Version
 		}
 	}
-	for _, t := range s.Assigned(x.worker) { // includes the tasks that were only just sent
+	for _, t := range assigned { // includes the tasks that were only just sent
 		if t.Cancelling {
 			x.stop(t.ID, t.Attempt)
 		}
-	}
-	x.revokedAtStart = len(held)
-	for _, a := range slices.SortedFunc(maps.Keys(held), compareAttempts) {
-		x.revoke(a.Task, a.Number, "")
 	}
 	x.recordBegun(hello.Began)
 }

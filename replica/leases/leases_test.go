@@ -173,7 +173,7 @@ func TestWorkerConnectsToNewLeader(t *testing.T) {
 	l.r.Lead(true, l.now)
 	k, x := l.attach(&api.Hello{Worker: "w", Incarnation: 1,
 		Holds: []*api.AttemptRef{attemptRef("a", 1), attemptRef("old", 4)}, Began: []*api.AttemptRef{attemptRef("old", 4)}})
-	l.wantList("what it lacks and what it should not have", k.sent, "assign b/1", "voided old/4")
+	l.wantList("what it should not have, and then what it lacks", k.sent, "voided old/4", "assign b/1")
 	l.wantList("nothing began", blamedAttempts(x))
 	l.r.Lead(true, l.now)
 	_, x = l.attach(&api.Hello{Worker: "w", Incarnation: 1,

@@ -188,6 +188,11 @@ func (m *draftModel) reconnect() {
 	m.toLeader, m.toWorker, m.known = nil, nil, 0
 	var hello api.Hello
 	m.tracker.FillHello(&hello)
+	for _, h := range hello.Holds {
+		if m.indexOf(h.Task) < 0 {
+			m.void(h.Task)
+		}
+	}
 	for i, a := range m.assigned {
 		if !slices.ContainsFunc(hello.Holds, func(h *api.AttemptRef) bool { return h.Task == a.Task }) {
 			m.send(a)
@@ -195,16 +200,7 @@ func (m *draftModel) reconnect() {
 			m.known = m.version
 		}
 	}
-	for _, h := range hello.Holds {
-		if m.indexOf(h.Task) < 0 {
-			m.void(h.Task)
-		}
-	}
 	m.tracker.Resume()
-	for _, i := range m.toWorker { // they arrive in one message
-		m.tracker.Handle(i, time.Time{})
-	}
-	m.toWorker = nil
 }
 
 // work starts or ends an attempt.
