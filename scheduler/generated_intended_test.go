@@ -90,16 +90,6 @@ var intendedDifferences = []intendedDifference{
 			_, now := d.tasks()
 			return d.aspect == taskState && d.before == "" && now != nil && now.Handling() == Dismissed
 		}},
-	{"a failure that a retry of its job has replaced is no problem",
-		"map, failure, retry a job", func(d difference) bool {
-			isMissing := func(t *TaskRecord) bool {
-				id := stableID(t.ID)
-				isListed := func(list string) bool { return slices.Contains(strings.Fields(list), id) }
-				return t.Handling() == Replaced && isListed(d.before) && !isListed(d.now)
-			}
-			isHearing := d.name == "--state unheard" || d.name == "--state unconfirmed"
-			return d.aspect == selection && isHearing && slices.ContainsFunc(d.newest.failed(), isMissing)
-		}},
 }
 
 // isOfUndoneStep reports whether a message stems from a cell of a step that was undone.

@@ -109,7 +109,7 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkCautions()
 	var shown []*expectedTask
 	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(trouble.Failed) && p.Subject == "tasks" }) {
-		shown = o.inState("unheard")
+		shown = slices.DeleteFunc(o.inState("unheard"), func(k *expectedTask) bool { return k.replaced })
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
 		k := o.tasks[id]

@@ -49,9 +49,6 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 	}
 	x.source, x.hearing = t.Source(), t.Hearing()
 	x.handling = t.Handling()
-	if x.handling != scheduler.Unhandled { // the hearings are the parts of the failures in the status
-		x.hearing = 0
-	}
 	if x.answered { // its texts would use up the classes
 		x.cause = kinds.ReturnedError
 	}

@@ -21,7 +21,8 @@ func (o *overviewer) addHearings(calls, awaited uint64) {
 	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}
 		if tasks > 0 {
-			o.findNewest(g, o.selectClasses(&filter{token: o.token, state: scheduler.Failed, hearing: part, hasSource: hasSource}))
+			f := &filter{token: o.token, state: scheduler.Failed, onlyUnhandled: true, hearing: part, hasSource: hasSource}
+			o.findNewest(g, o.selectClasses(f))
 		}
 		return g
 	}
