@@ -185,7 +185,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	var err error
 	if t.ID == "" {
 		t.ID = NewID()
-	} else if shown, err = v.c.warnOfOverwrites(ctx, t.ID); err != nil {
+	} else if shown, err = v.warnBeforeLoop(ctx, t.ID); err != nil {
 		return nil, err
 	}
 	x, err := v.openLoop(ctx, t, o)
@@ -298,7 +298,7 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 	if x.GetStoreEvery() > 0 {
 		patience.Reset(storePatience)
 	}
-	x, _ = c.awaitLoop(late, x, func(l *Loop) { // the state tells that the round still runs
+	x, _ = c.awaitLoop(late, x, func(l *Loop) { // after an error, the returned state shows that the round still runs
 		if l.Storing {
 			patience.Reset(storePatience)
 		}

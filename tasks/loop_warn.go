@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/api"
 	"farm/internal/work/feature"
@@ -23,16 +24,21 @@ func (n *Namespace) warnOfUnfinishedLoop(ctx context.Context) {
 	(&View{c: n.c, names: []string{n.name}, stale: n.stale}).warnOfUnfinishedLoop(ctx)
 }
 
-// warnOfOverwrites warns before a command continues a loop whose variables other work has changed.
-// A loop can run for hours, so its report would come too late. The result has the warnings that an
-// interface has shown, which the report must not repeat.
-func (c *Client) warnOfOverwrites(ctx context.Context, id string) (shown []string, err error) {
-	x, err := c.findStep(ctx, id, true)
+// warnBeforeLoop warns if a named loop is about to run on doubtful variables: other work has
+// overwritten them, or they are the results of a removed loop. A loop can run for hours, so its
+// report would come too late. The result has the warnings that an interface has shown, which the
+// report must not repeat.
+func (v *View) warnBeforeLoop(ctx context.Context, id string) (shown []string, err error) {
+	x, err := v.c.findStep(ctx, id, true)
 	if refusesRecord(err) { // the request that opens the loop has the better error
 		return nil, nil
 	}
-	if x.GetRounds() == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if x.GetRounds() == 0 {
+		v.warnOfRemovedLoop(ctx, id)
+		return nil, nil
 	}
 	for _, warning := range stepWarnings(x) {
 		if remark.Tell(ctx, warning) {
@@ -42,6 +48,50 @@ func (c *Client) warnOfOverwrites(ctx context.Context, id string) (shown []strin
 		}
 	}
 	return shown, nil
+}
+
+// warnOfRemovedLoop warns if a new loop would build on the results of a removed loop with its ID.
+//
+// That happens when a script starts again after "farm task remove": its setup has an ID too, and is
+// skipped. It cannot be an error, because other scripts free the ID on purpose to run further rounds.
+// The function reads only both ends of the group, of which one can be a coordinator without state.
+func (v *View) warnOfRemovedLoop(ctx context.Context, id string) {
+	if len(v.names) == 0 {
+		return
+	}
+	for _, name := range slices.Compact([]string{v.names[0], v.names[len(v.names)-1]}) {
+		// The namespace can be new. Other errors recur in the request that opens the loop.
+		history, _ := v.c.Namespace(name).Changes(ctx)
+		if keepsResultsOfLoop(history, id) {
+			tellOrWarn(ctx, "warning: loop %s begins at round 1, but %s still has the results of a removed loop with that ID, "+
+				"so the new result can be wrong; to start over, use new IDs for both the setup and the loop", id, name)
+			return
+		}
+	}
+}
+
+// keepsResultsOfLoop reports whether a loop has changed variables in a history, and no later task has
+// overwritten any of them. The history has the newest version first.
+func keepsResultsOfLoop(history []VersionChanges, id string) (keeps bool) {
+	overwritten := map[string]bool{}
+	for _, version := range history {
+		isOfLoop := strings.HasPrefix(version.Task, id+"/")
+		if isOfLoop && version.Partial && len(overwritten) > 0 { // its list lacks the overwritten variables
+			return false
+		}
+		for _, item := range version.Items {
+			switch {
+			case !item.Variable:
+			case isOfLoop && overwritten[item.Name]:
+				return false
+			case isOfLoop:
+				keeps = true
+			case !keeps && item.Change != "added":
+				overwritten[item.Name] = true
+			}
+		}
+	}
+	return keeps
 }
 
 // without returns a copy of a list without the elements of another.

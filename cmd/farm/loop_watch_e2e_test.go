@@ -19,6 +19,7 @@ func turn() float64 {
 	f.want(0, early, "", "logs", "v")
 	f.want(0, `{"round":2,"namespace":"v1","text":"got 2\n"}`, "", "logs", "--json", "v")
 	f.want(0, "0.25 in round 2", "", "task", "show", "v")
+	f.want(0, `"farm task retry v"`, "", "task", "show", "v")
 
 	f.want(0, "", "", "set", "v{0..1}", "bad", "0")
 	f.want(0, "", "loop v ", "task", "retry", "v")

@@ -100,14 +100,14 @@ func (s guideScript) run(lines int) string {
 		var said strings.Builder
 		cmd := s.command(line)
 		cmd.Stdout, cmd.Stderr = &out, &said
-		if err := cmd.Run(); err != nil || strings.Contains(said.String(), "overwritten") {
+		if err := cmd.Run(); err != nil || strings.Contains(said.String(), "result can be wrong") {
 			s.Errorf("%s, line %d: %v, %s", s.prefix, line, err, &said)
 		}
 	}
 	return out.String()
 }
 
-// interrupt runs the script up to a line, and signals that line after a call of wait. It returns what the line has said.
+// interrupt runs the script up to a line, and signals that line after a call of wait. It returns the line's standard error.
 func (s guideScript) interrupt(line int, signal syscall.Signal, wait func()) string {
 	s.run(line)
 	var said strings.Builder
@@ -142,6 +142,19 @@ func TestScriptStartsAgain(t *testing.T) {
 
 	f.setsOnce()
 	f.outlivesSIGTERM()
+	f.warnsAfterARemoval()
+}
+
+func (f restartFarm) warnsAfterARemoval() {
+	s := f.script("b")
+	s.wantUnbrokenResult()
+	f.want(0, "", "", "task", "remove", "--force", "bheat")
+	s.run(1)
+	f.want(0, "", "brod0 still has the results of a removed loop", "exec", "--id", "bheat", "--rounds", "1", "--store-every", "1h", "brod{0..3}", "relax()")
+
+	f.want(0, "", "", "task", "remove", "--force", "bheat")
+	s.commands[0] = strings.Replace(s.commands[0], "--id ", "--id new-", 1)
+	s.wantUnbrokenResult()
 }
 
 func (f restartFarm) setsOnce() {

@@ -11,6 +11,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/view"
 	"farm/internal/resources"
+	"farm/internal/work/feature"
 	"farm/tasks"
 )
 
@@ -100,9 +101,20 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 			line("error", failure)
 		}
 		if l.State == tasks.Failed {
-			line("advice", "correct the cause, and repeat the loop's command with --resume '{}' --id "+l.ID)
+			line("advice", adviceForFailedLoop(ctx, conn, l.ID))
 		}
 	})
+}
+
+// adviceForFailedLoop returns the commands that continue a failed loop. A repeated command always
+// works. "farm task retry" needs feature level 10 and the loop's own token, and keeps the code.
+func adviceForFailedLoop(ctx context.Context, conn *connect.Connection, id string) string {
+	repeat := "repeat the loop's command with --resume '{}' --id " + id
+	status, err := conn.Status(ctx)
+	if err != nil || !feature.LoopJournals.In(uint64(status.Level)) {
+		return "correct the cause, and " + repeat
+	}
+	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, id, repeat)
 }
 
 // waitForLoop waits until a loop has ended, failed or stopped. Ctrl-C ends only the waiting.
