@@ -95,7 +95,7 @@ func (r *bulkRequest) freeze(now time.Time) {
 func (r *bulkRequest) at(page string) string { return address(r.Form.At(page), "verb", r.Verb.name()) }
 
 func (r *bulkRequest) command() string {
-	if r.filter.WithoutCautions { // each task that is not unheard has a caution
+	if r.filter.WithoutCautions { // that flag implies --state unheard, because all other failures have a caution
 		return command("task "+r.Verb.name(), append(r.Form.flags(), "--without-cautions")...)
 	}
 	return command("task "+r.Verb.name(), r.Form.With("state", r.filter.State).flags()...)

@@ -10,7 +10,7 @@ import (
 type remedy struct {
 	Lead    string
 	Command []string // parts in which no line may break, such as "--state failed"
-	Address string   // of the page that shows what the command prints, or empty
+	Address string   // of the page with the same facts as the command's output, or empty
 }
 
 // pagesOfCommands has the page for each command that shows something. The page of a single thing

@@ -170,7 +170,9 @@ func (h *history) checkLeaks() {
 	h.s.Settle()
 	for _, key := range slices.Clone(h.replicas[0].records.keys) { // Loops lacks those that were stopped long ago
 		id, isStep := strings.CutPrefix(key, "Sg/")
-		if x := h.s.StepInfo(id, nil); isStep && x != nil && x.Rounds > 0 && x.State != Succeeded {
+		x := h.s.StepInfo(id, nil)
+		isLoop := isStep && x != nil && x.Rounds > 0
+		if isLoop && x.State != Succeeded {
 			h.do(&ChangeStep{ID: id, Change: RemoveStep})
 		}
 	}

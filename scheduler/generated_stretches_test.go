@@ -68,7 +68,7 @@ func (a *attempt) losesDraft() bool {
 // storeMark names the variable that each member sets in the store of a stretch.
 func storeMark(stretch uint64) string { return fmt.Sprint("v/stretch", stretch) }
 
-// keepDraft takes from a report what a worker keeps to itself.
+// keepDraft removes the changes from a report, because the worker keeps them as a draft.
 func (a *attempt) keepDraft() {
 	switch d := a.drafts[attemptOf(a.task)]; {
 	case d.Stores:
@@ -91,7 +91,7 @@ type stretchWatch struct {
 }
 
 type storedRounds struct {
-	began int64 // tells loops with the same ID apart
+	began int64 // distinguishes loops with the same ID
 	count uint64
 }
 
@@ -103,7 +103,7 @@ type watchedStretch struct {
 	isLost  bool
 }
 
-// memberDraft is what the worker of a member has.
+// memberDraft is the draft on the worker of a member.
 type memberDraft struct {
 	epoch, count uint64
 	version      uint64 // from which it has begun
@@ -160,7 +160,8 @@ func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 	d := h.drafts[attemptOf(t)]
 	for _, k := range w.open {
 		isOwn := strings.HasPrefix(t.ID, k.loop+"/")
-		if k.number != d.Stretch && !k.isDecided() && (isOwn || slices.Contains(k.group, t.Namespace)) {
+		concernsTask := isOwn || slices.Contains(k.group, t.Namespace)
+		if k.number != d.Stretch && !k.isDecided() && concernsTask {
 			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
 		}
 	}

@@ -13,7 +13,7 @@ import "farm/internal/wire"
 //
 // Below the level keptFailures, a replaced task stays parked, and a removal deletes the record.
 
-// Handling tells whether a failed or cancelled task of a job still concerns an operator.
+// Handling records how a failed or cancelled task of a job was dealt with, if at all.
 type Handling uint8
 
 // The values of Handling. Records have these numbers.

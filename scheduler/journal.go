@@ -7,7 +7,7 @@ import (
 )
 
 // The tasks of a loop vanish with their round (see steps_loop.go). From the level loopJournals on,
-// the journal of the loop keeps what people want of them, each part within a limit:
+// the journal of the loop keeps their output, warnings, values and files, each within a limit:
 //
 //	journal_output.go   the end of the output, and the first warnings
 //	journal_values.go   the values of the first namespace's cells
@@ -75,11 +75,11 @@ type journal struct {
 	// The bundles from firstPending up to nextBundle belong to rounds that are not stored yet.
 	firstPending, nextBundle uint64
 	bundles, fileBytes       uint64 // totals of the stored rounds
-	lostBundles              uint64 // the limit has removed a bundle with this number minus 1, and no later one
+	lostBundles              uint64 // 1 + the number of the newest bundle that the limit has removed
 	lostRound                uint64 // files of the rounds up to this one can be missing
 }
 
-// numbers returns fields in the order of the record.
+// numbers returns the numeric fields in the order of the record.
 func (j *journal) numbers() []*uint64 {
 	return []*uint64{&j.firstRound, &j.firstEntry, &j.nextEntry, &j.outputBytes, &j.value.round, &j.storedValue.round, &j.stride,
 		&j.firstPending, &j.nextBundle, &j.bundles, &j.fileBytes, &j.lostBundles, &j.lostRound}
@@ -140,8 +140,9 @@ func (s *State) journalReport(t *TaskRecord, c *Complete) {
 		return
 	}
 	o := readOutcome(c.Outcome)
-	hasValue := c.Status == Success && len(o.value) > 0 && t.isCell() && t.Namespace == x.group[0]
-	hasFiles := c.Status == Success && c.Files != nil && t.isCell()
+	isSuccessfulCell := c.Status == Success && t.isCell()
+	hasValue := isSuccessfulCell && len(o.value) > 0 && t.Namespace == x.group[0]
+	hasFiles := isSuccessfulCell && c.Files != nil
 	if !hasValue && !hasFiles && !o.hasText() {
 		return
 	}

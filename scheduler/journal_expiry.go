@@ -11,7 +11,7 @@ import (
 // stays only as long as the loop's last cells. Its records are then removed in portions.
 
 const (
-	maxClosedJournals = 4096 // beyond it, the next journal to expire does so at once
+	maxClosedJournals = 4096 // beyond it, the journal with the earliest expiry is removed at once
 	sweptRecords      = 1024 // in one log entry
 )
 

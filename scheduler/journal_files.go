@@ -19,7 +19,7 @@ const (
 	maxJournalBundles   = 100_000
 	// fileReserve is the part of MaxFileBytes that earlier rounds leave to the files of other work.
 	fileReserve = MaxFileBytes / 4
-	// extraRemovals is the number of old bundles that a store can remove beyond those that it adds.
+	// extraRemovals is the number of old bundles that a store can remove, besides one for each new bundle.
 	extraRemovals = 1024
 )
 
@@ -99,7 +99,8 @@ func (j *journal) replaceNamesake(b *JournalBundle, n uint64) {
 
 func (j *journal) hasTooManyFiles() bool {
 	isFarmCrowded := j.files.bytes > MaxFileBytes-fileReserve
-	return j.bundles > 0 && (j.fileBytes > maxJournalFileBytes || j.bundles > maxJournalBundles || isFarmCrowded)
+	exceedsOwnLimit := j.fileBytes > maxJournalFileBytes || j.bundles > maxJournalBundles
+	return j.bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }
 
 func (j *journal) oldestBundle() (n uint64) {

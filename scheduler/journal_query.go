@@ -6,7 +6,7 @@ import (
 	"farm/internal/wire"
 )
 
-// maxJournalPage is the size in bytes from which a list of a Journal ends before the last element.
+// maxJournalPage is the size in bytes at which a list of a Journal is cut off.
 const maxJournalPage = 512 << 10
 
 // JournalQuery chooses the lists of a Journal.
@@ -16,7 +16,7 @@ type JournalQuery struct {
 	LastEntries           uint64 // unless it is 0, the output begins with at most so many entries
 }
 
-// Journal has what a loop keeps of its rounds.
+// Journal has the output, warnings, values and files of a loop's rounds.
 type Journal struct {
 	Value      string // newest value of the first namespace's cell; JSON unless it is cut or has no JSON
 	ValueRound uint64 // 0 if there is no value
@@ -66,7 +66,8 @@ func (s *State) Journal(id string, token *Token, q JournalQuery) *Journal {
 // nil. The messages of a loop can leave its group.
 func (t *Token) hidesEntry(e JournalEntry) bool {
 	isNote := e.Kind == entryDropped || e.Kind == entryMoreWarnings
-	return t != nil && !t.Unrestricted() && !isNote && !t.Sees(e.Scope)
+	hasPatterns := t != nil && !t.Unrestricted()
+	return hasPatterns && !isNote && !t.Sees(e.Scope)
 }
 
 func (j *journal) readOutput(v *Journal, q JournalQuery) {

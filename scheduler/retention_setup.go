@@ -43,11 +43,13 @@ func (l *listed) mayBeSetup() bool {
 	return l.isTask() && !l.isResult() && isClientsID
 }
 
-// isSetup reports whether a finished task must not run again. An outdated set leads the repeated
-// request to the try that has succeeded. A short retention period is the wish of its user.
+// isSetup reports whether a finished task must stay, so that its script does not run it again. That
+// includes a set that has failed as outdated: a repeated request needs it to find the later try that
+// has succeeded. A task with a short --keep is no setup, because its user wants it to expire.
 func (t *TaskRecord) isSetup() bool {
 	hasRun := t.State == Succeeded || t.Outdated()
 	isOfClient := t.Source() == source.Client || t.Source() == source.Call
 	keep := t.timing().Keep
-	return hasRun && isOfClient && t.Namespace != "" && (keep == 0 || keep >= Retention)
+	hasShortKeep := keep != 0 && keep < Retention
+	return hasRun && isOfClient && t.Namespace != "" && !hasShortKeep
 }

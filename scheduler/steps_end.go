@@ -20,7 +20,7 @@ const (
 	UndoStep
 	// RemoveStep forgets a loop that does not run, with its waiting and failed tasks.
 	RemoveStep
-	// InterruptStep tells that the client of a plain step is about to cancel its cells. The next
+	// InterruptStep records that the client of a plain step is about to cancel its cells. The next
 	// OpenStep lets them run again. It needs the level restartedScripts.
 	InterruptStep
 	// SkipMessage lets a loop continue without a failed message, whose ID the command has. Unlike a

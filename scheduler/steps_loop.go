@@ -9,7 +9,7 @@ import (
 
 // A loop begins a round when all cells and messages of the round before have succeeded. Nothing
 // grows with the rounds: each cell replaces the finished cell of its namespace, and messages are
-// not kept (see storeFinished). Only the journal has something of earlier rounds (see journal.go).
+// not kept (see storeFinished). Only the journal remembers earlier rounds (see journal.go).
 //
 // A loop stores no state of its own. The state follows from its counters, and loopState sums it up:
 //

@@ -75,12 +75,13 @@ func markOf(marks []*loopMark, x *stepRecord) *loopMark {
 
 // withMark adds the mark of a loop to the marks of a namespace in its group.
 func withMark(marks []*loopMark, x *stepRecord, position int) []*loopMark {
-	hasChangedIt := x.parts[position]&partChanged != 0 // at an earlier level, or with a displaced mark
+	hasChangedIt := x.parts[position]&partChanged != 0 // before this level, or under a mark that maxMarks has pushed out
 	marks = append(marks, &loopMark{id: x.id, serial: x.serial, opened: x.opened(), isPartial: hasChangedIt})
 	return marks[max(len(marks)-maxMarks, 0):]
 }
 
-// markForCell marks a namespace in the first round, because the loop may only read it.
+// markForCell marks a namespace in the first round. A namespace that the loop never changes needs
+// the mark too, or its setup would expire.
 func (s *State) markForCell(x *stepRecord, position int) {
 	if s.Level < restartedScripts || x.round != 1 {
 		return

@@ -160,7 +160,7 @@ func (s *State) markOtherWork(m *loopMark, n *NamespaceRecord, t *TaskRecord, c 
 }
 
 // markResetVariables marks all variables that have their first content after a delta. That includes
-// those which the delta lacks, such as a sum that the loop sets to 0 at the end of each round.
+// variables outside the delta, such as a sum that the loop sets to 0 at the end of each round.
 func (s *State) markResetVariables(m *loopMark, n *NamespaceRecord, c *Delta) {
 	for i := range m.variables {
 		v := &m.variables[i]
@@ -197,7 +197,8 @@ func (s *State) findReset(x *stepRecord) (found *overwrite) {
 			if !wasReset && s.namespaces.sumOfItem(name, v.key) != v.first {
 				return nil
 			}
-			if wasReset && v.culprit() != "" && (found == nil || v.overwriter == "") {
+			isPreferred := found == nil || v.overwriter == ""
+			if wasReset && v.culprit() != "" && isPreferred {
 				found = &overwrite{v, name}
 			}
 		}

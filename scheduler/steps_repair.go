@@ -33,7 +33,8 @@ func (s *State) countsAsRepair(l *trail, t *TaskRecord) bool {
 	isCell := t.Kind == Run && !t.callsMethod() && !t.IsTransaction()
 	isSet := t.Kind == Patch || t.Kind == PatchChunks
 	at := l.beforeRepairs()
-	if s.Level < undoneRepairs || at < 0 || t.Source() != source.Client || !(isCell || isSet) {
+	isUsersChange := t.Source() == source.Client && (isCell || isSet)
+	if s.Level < undoneRepairs || at < 0 || !isUsersChange {
 		return false
 	}
 	i, isOpenLoop := slices.BinarySearchFunc(s.steps.loops, l.steps[at].serial, func(x *stepRecord, serial uint64) int {

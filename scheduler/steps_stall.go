@@ -29,10 +29,12 @@ func (s *State) describeWaveBlock(x *stepRecord) string {
 		"if it needs them, cancel the waiting tasks, and move their work into the receiver", blocked[0].ID)
 }
 
-// describeStandstill returns a text if a round has no task in a line, and no event or time will give
-// it one, and otherwise "". It knows no cause, so it also finds a rule that has missed a case.
+// describeStandstill describes a round that can never go on, or returns "". Such a round has no task
+// in a line, and no event or timeout will give it one. The check looks only at that symptom, so it
+// also notices a fault in the rules of loops.
 func (s *State) describeStandstill(x *stepRecord) string {
-	isInRound := x.isLoop() && x.round > x.done && !x.ending && !x.undone
+	isGivenUp := x.ending || x.undone
+	isInRound := x.isLoop() && x.round > x.done && !isGivenUp
 	hasOtherReason := x.needsRepair() || x.refusal != "" || s.pause.on
 	willAdvance := x.admitted > 0 || x.wake != 0 || x.pending
 	if !isInRound || hasOtherReason || willAdvance {

@@ -258,7 +258,8 @@ func (l *stepStore) expire(now int64) {
 	}
 }
 
-// maxUnmarked is the number of namespaces after which an entry forgets no further loop with marks.
+// maxUnmarked limits the work of one log entry. Once the entry has removed the marks from so many
+// namespaces, it forgets no further loop with marks.
 const maxUnmarked = 1000
 
 // forgetClosed removes the closed steps with some expiry keys, or the first of them.

@@ -62,7 +62,8 @@ func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t
 // hasFailedInStep reports whether a finished task leaves its step incomplete.
 func (t *TaskRecord) hasFailedInStep() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
-	return hasFailed && t.link() != nil && !t.link().void && !t.tie().replied
+	countsInStep := t.link() != nil && !t.link().void
+	return hasFailed && countsInStep && !t.tie().replied
 }
 
 // stallsLoop reports whether a loop waits for the repair of a finished task. Such a task stays.

@@ -57,7 +57,7 @@ func (t *TaskRecord) Unreported() bool {
 	return t.Hearing() == source.Unheard && t.mayLackWait()
 }
 
-// mayLackWait reports whether the record of a task can lack the wait of a client.
+// mayLackWait reports whether a client may have waited for a task although its record shows no wait.
 func (t *TaskRecord) mayLackWait() bool {
 	isUnknown := t.facts.source == 0 || t.facts.unreported
 	return isUnknown && t.Source().NeedsHearing()

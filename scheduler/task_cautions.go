@@ -5,7 +5,7 @@ import (
 	"farm/internal/work/source"
 )
 
-// farm knows what has happened to a task, but not whether its work is still wanted. So it advises no
+// farm knows the history of a task, but not whether its work is still wanted. So it advises no
 // retry, and shows the facts that speak against one. They depend on the time and on other records,
 // so they are derived for each read, and no rule of the state machine depends on them.
 

@@ -89,7 +89,7 @@ func (s *State) selectionAllowsRetry(t *TaskRecord) Result {
 	case t.answerIsFinal():
 		final := refuse(Conflict, "the answer to the caller of task %[1]s is final"+byID, t.ID)
 		return firstRefusal(s.tieAllowsRetry(t), final)
-	case !t.Source().Tied() && s.outlastsObject(t): // not even the ID retries a tied one, see tieAllowsRetry
+	case !t.Source().Tied() && s.outlastsObject(t): // tieAllowsRetry refuses a tied task, even by its ID
 		return refuse(Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
 	}
 	return Result{Code: OK}

@@ -81,7 +81,7 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 		timers := 0
 		c.changeTasks(ctx, "retry", dependenciesFirst(slices.Clone(list)), func(id string, err error) bool {
 			if t := byID[id]; err == nil {
-				// A dependent was refused only until the retry of its dependency.
+				// A retry of this dependent is refused only until its dependency has been retried.
 				retried.Add(slices.DeleteFunc(t.cautions, func(code string) bool { return code == caution.Refused }))
 				if t.heard {
 					counts.Repeated++

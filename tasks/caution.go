@@ -60,7 +60,7 @@ func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) 
 func remarkOnCautions(ctx context.Context, before *api.Task) {
 	for _, code := range knownCautions(before) {
 		switch code {
-		case caution.Refused: // that concerned only selections
+		case caution.Refused: // the retry has worked, so only a selection would have been refused
 		case caution.Early:
 			start := unixTime(before.UnusedStart).UTC().Format(time.RFC3339)
 			remark.Tell(ctx, fmt.Sprintf("task %s runs at once, and not at its start time %s", before.Id, start))

@@ -25,8 +25,8 @@ var (
 	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue. Nodes
 	// of earlier releases do not tell the difference.
 	ErrNoRoom = conn.ErrNoRoom
-	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Without it, the object
-	// is missing. Nodes of earlier releases do not tell the difference.
+	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Any other ErrNotFound
+	// means that the object is missing. Nodes of earlier releases do not tell the difference.
 	ErrNoMethod = conn.ErrNoMethod
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
 	ErrInvalid = conn.ErrInvalid

@@ -50,7 +50,7 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 }
 
 // Save writes the newest file of each name from the stored rounds, and does not wait for further
-// rounds. Each call writes only what is new, so calls during the loop keep ahead of the farm's limit
+// rounds. Each call writes only new files, so calls during the loop keep ahead of the farm's limit
 // for these files. Below feature level 10, Save writes nothing, and only sets MissingRound.
 func (f *LoopFiles) Save(ctx context.Context) error {
 	if f.dir == "" {

@@ -16,7 +16,7 @@ import (
 // outputPoll is the interval at which LoopOutput asks a running loop for more.
 const outputPoll = 100 * time.Millisecond
 
-// LoopText is what a task of a loop has printed to one stream, or a note of farm about that output.
+// LoopText is the output of a loop's task on one stream, or a note of farm about that output.
 type LoopText struct {
 	Round     int
 	Namespace string // empty for a subtask outside namespaces, and for most notes
@@ -136,7 +136,7 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 	return newLoop(x), nil
 }
 
-// readJournalFields fills the fields with what a loop keeps of its rounds.
+// readJournalFields fills the fields that come from the loop's journal.
 func (l *Loop) readJournalFields(x *api.Step) {
 	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
 	l.KeepFiles, l.FileBytes, l.FilesLostRound = x.KeepsFiles, int64(x.FileBytes), int(x.FilesLostRound)

@@ -44,7 +44,7 @@ func (n *Namespace) nameChange(ctx context.Context, q *api.SetKey, value []byte)
 	return nil
 }
 
-// explainConflict adds the user's ID to the conflict of a named set, because the task has another one.
+// explainConflict adds the user's ID to the conflict of a named set, because its task has a derived ID.
 func (n *Namespace) explainConflict(err error) error {
 	if n.id == "" || !errors.Is(err, ErrConflict) {
 		return err

@@ -159,7 +159,7 @@ var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm
 // eachValue is View.each for a function that reads the variable key. All values belong to one moment.
 // If that is impossible, the error is errKeptChanging.
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
-	var question sync.WaitGroup // beside the read, so that it adds no round trip
+	var question sync.WaitGroup // the check for loops runs beside the read, and so adds no round trip
 	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
 	defer question.Wait()
 	for try := range snapshotTries {

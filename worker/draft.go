@@ -74,7 +74,7 @@ func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	return isCell && hasPlace && supplements <= subprocess.KeepingMemory(e.cfg.Memory, e.cfg.Slots, a.Grant.Memory)
 }
 
-// recordKeeping records what a child has said about its changes. The caller must hold the lock.
+// recordKeeping records whether a child keeps unencoded changes. The caller must hold the lock.
 func (c *child) recordKeeping(res result) {
 	c.keeps = res.response.keeps
 	c.mustEncode = c.keeps && (res.response.mustEncode || res.bloated)
@@ -97,7 +97,8 @@ func (c *child) passOnEncoded(changes attempts.ItemDelta) {
 
 // isAbandoned reports whether an idle child keeps changes that no task will ask for.
 func (c *child) isAbandoned(now time.Time) bool {
-	return c.keeps && !c.busy && (c.namespace == nil || !c.namespace.IsKeptBy(c, now))
+	isIdleKeeper := c.keeps && !c.busy
+	return isIdleKeeper && (c.namespace == nil || !c.namespace.IsKeptBy(c, now))
 }
 
 // retireAbandoned ends the keepers of dropped drafts. The caller must hold the lock.
@@ -111,7 +112,8 @@ func (e *cellExecutor) retireAbandoned(now time.Time) {
 }
 
 // lossOf returns an error if an attempt in a loop with stretches has ended in a way for which its
-// task may not be to blame. The loop then repeats its rounds, and an ordinary round decides.
+// task may not be to blame. The loop then repeats its rounds. If the task is at fault, it fails
+// again in an ordinary round.
 func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	a := cr.attempt
 	hasSucceeded := succeededInChild(res) && !res.exceeded
@@ -134,7 +136,7 @@ func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	return nil
 }
 
-// encodeDraft is the child's side of the request of that kind.
+// encodeDraft runs in the child, and answers a request to encode its kept changes.
 func (e *liveEngine) encodeDraft(ctx context.Context, req *request) *response {
 	d, err := e.namespace.EncodeDraft()
 	if err != nil {

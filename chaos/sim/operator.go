@@ -113,7 +113,7 @@ func (o *operator) search(q *api.SearchTasks) (found []*expectedTask) {
 	return found
 }
 
-// listed is search, but returns what farm says about the tasks.
+// listed is like search, but returns farm's descriptions of the tasks.
 func (o *operator) listed(q *api.SearchTasks) (found []*api.Task) {
 	q.List.Limit, q.List.Brief = 1000, true
 	for {

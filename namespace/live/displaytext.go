@@ -54,9 +54,10 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	}
 }
 
-// showsTexts reports whether the value of a cell, which can be nil, has methods String for its display.
+// showsTexts reports whether the display of a cell's value calls String methods. u can be nil.
 func (t *tx) showsTexts(u *unit, res *ns.RunResult) bool {
-	if u == nil || res.JSON == nil || t.run.Call != "" || !t.inst.eng.CompiledSeesMethods() {
+	isValueOfCell := u != nil && res.JSON != nil && t.run.Call == ""
+	if !isValueOfCell || !t.inst.eng.CompiledSeesMethods() {
 		return false
 	}
 	return slices.ContainsFunc(u.Out, func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) })

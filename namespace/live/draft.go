@@ -16,8 +16,8 @@ import (
 // engine instead, as a draft. Several such runs are like one long cell, which ends with EncodeDraft.
 //
 // Each variable of the draft still points to its old item, so that no later run decodes it again.
-// Whatever breaks that link, or closes the instance, destroys the draft. Those places know nothing
-// of drafts: isIntact finds their traces before each use.
+// Whatever breaks that link, or closes the instance, destroys the draft. Such code need not know about
+// drafts, because isIntact detects the damage before each use.
 
 // ErrDraft is the error of a run that needs EncodeDraft first. No code has run.
 var ErrDraft = errors.New("namespace/live: the run needs the draft encoded")
@@ -89,7 +89,9 @@ func (l *Loaded) dropDraft() {
 // variables in a way that only decoding repairs. A declaration changes the items in any case.
 func (l *Loaded) mayKeep(r ns.Run, units ...*unit) bool {
 	_, hasEngine := l.items[item.EngineKey]
-	if !l.keeps || r.Discard || !hasEngine || l.engine != ns.EngineVM || len(l.guests.byName) > 0 {
+	usesVM := hasEngine && l.engine == ns.EngineVM
+	wantsToKeep := l.keeps && !r.Discard
+	if !wantsToKeep || !usesVM || len(l.guests.byName) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(units, (*unit).changesDeclarations)

@@ -95,7 +95,7 @@ type Loaded struct {
 	condition   nsimport.Condition       // of the last run
 	patches     map[string]changes.Patch // see Patches
 	draft       *draft                   // nil unless the engine has changes that the items lack
-	keeps       bool                     // RunKeeping runs
+	keeps       bool                     // the present run has come through RunKeeping
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 

@@ -11,7 +11,7 @@ import (
 	"farm/scheduler"
 )
 
-// addJournal adds what a loop keeps of its rounds. The query can be nil.
+// addJournal adds the output, values and files of a loop's rounds. The query can be nil.
 func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.JournalQuery) {
 	if v.Rounds == 0 || !feature.LoopJournals.In(s.Level) {
 		return

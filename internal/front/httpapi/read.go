@@ -40,7 +40,7 @@ func readObject(c *call) error {
 	case errors.Is(err, tasks.ErrConflict):
 		c.w.Header().Set("Allow", http.MethodPost)
 		return refuse(http.StatusMethodNotAllowed, "%v", err)
-	case errors.Is(err, tasks.ErrNoMethod): // the code tells a program that it cannot take this for a missing object
+	case errors.Is(err, tasks.ErrNoMethod): // its own code, so that a program does not mistake it for a missing object
 		detail := ErrorDetail{Kind: kindOfStatus[http.StatusNotFound], Code: "no-method", Message: inOwnTerms(err.Error())}
 		return writeJSON(c.w, http.StatusNotFound, ErrorAnswer{detail})
 	case err != nil:

@@ -199,7 +199,7 @@ func (o pxOptions) firstLine(report *tasks.StepReport) string {
 	return line
 }
 
-// withRemedy adds to the error of a step where the step has taken effect, and how to complete it.
+// withRemedy extends the error of a step by the changed targets, and by the way to complete it.
 func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string) error {
 	mayHaveChanged := len(report.Changed)+len(report.Unknown) > 0 || report.Loop != nil
 	if !mayHaveChanged && o.id == "" { // the user can simply run the cell again

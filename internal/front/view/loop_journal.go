@@ -7,7 +7,7 @@ import (
 	"farm/tasks"
 )
 
-// This file has the texts and the JSON about what a loop keeps of its rounds.
+// This file has the texts and the JSON for a loop's journal: its output, values and files.
 
 // LoopPointJSON is a point in the series of a loop.
 type LoopPointJSON struct {
@@ -24,7 +24,7 @@ type LoopTextJSON struct {
 	Note      bool   `json:"note,omitempty" about:"whether the text is a note of farm, for example about missing or repeated output"`
 }
 
-// addJournal fills the fields with what a loop keeps of its rounds.
+// addJournal fills the fields that come from the loop's journal.
 func (j *LoopJSON) addJournal(l *tasks.Loop) {
 	if json.Valid([]byte(l.Value)) {
 		j.Value = json.RawMessage(l.Value)

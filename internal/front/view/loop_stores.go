@@ -59,11 +59,11 @@ func LoopLosses(l *tasks.Loop) string {
 // maxToldReasons limits the reasons for early stores that one LoopNews tells.
 const maxToldReasons = 10
 
-// LoopNews finds what a user who waits for a loop must be told. The zero value is ready.
+// LoopNews finds the new events of a loop for a user who waits for it. The zero value is ready.
 type LoopNews struct {
 	hasBegun bool
 	losses   int
-	reasons  map[string]bool // the told values of StoresBecause
+	reasons  map[string]bool // the values of StoresBecause that the user has seen
 	toldStop bool
 	told     map[string]bool // see Untold
 }

@@ -10,13 +10,13 @@ import (
 // Before it, the process encodes them and hands them over, which counts as running here. For a
 // stencil of 64 MiB that takes four times as long as the upload.
 //
-// So a loop deserves the advice if its uploads exceed a tenth of two times:
+// So a loop deserves the advice if its uploads exceed a tenth of both these durations:
 //   - The elapsed time, in which uploads that overlap count once. Suppose that 100 members upload
 //     together for 0.2 s, while one computes for 10 s: that is 0.2 s of storing, not 20 s.
 //   - The sum of the running times. On many slots, some task is uploading at almost any moment, even
 //     if each one computes for 10 s and uploads for 0.2 s.
 const (
-	// uploadDivisor gives that tenth.
+	// uploadDivisor is the divisor for that tenth.
 	uploadDivisor = 10
 	// A period of measurement lasts at least so long, and at least so many rounds.
 	periodTime   = 4 * time.Second
@@ -35,7 +35,7 @@ const LoopAdvice = "this loop spends much of its time storing variables; with --
 type LoopTask struct {
 	Loop             string
 	Round            uint64
-	Running, Storing time.Duration // the second has followed the first, and has just ended
+	Running, Storing time.Duration // the storing has followed the run, and has just ended
 }
 
 // Loops finds the loops that spend much of their time storing. The zero value is ready, and safe

@@ -1,6 +1,6 @@
 package source
 
-// Hearing says who knows of a failure.
+// Hearing classifies a failure by who knows of it.
 type Hearing uint8
 
 const (

@@ -12,13 +12,13 @@ import (
 //
 //	10 tasks have failed, 8 of them in job render. See: farm task list --state failed
 //
-// farm knows what has happened, but not which work is still wanted. So a command changes at most
+// farm knows the facts of a failure, but not whether its work is wanted. So a command changes at most
 // one thing that it names, and most commands only show the facts.
 
 // MaxWords is the greatest length of a problem without its command.
 const MaxWords = 30
 
-// remedy is a command, with the words that say what it is for.
+// remedy is a command, with a few words about its purpose.
 type remedy struct{ lead, command string }
 
 // see returns the remedy for a problem about which a person must decide.

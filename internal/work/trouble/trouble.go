@@ -193,7 +193,7 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 	}
 }
 
-// listOfLimit returns the command that shows what uses a limit.
+// listOfLimit returns the command that lists the users of a limit.
 func listOfLimit(l *api.LimitUsage) string {
 	if list, ok := listsOfLimits[l.Name]; ok {
 		return list

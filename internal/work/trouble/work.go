@@ -42,7 +42,7 @@ func (f *finder) waitingTasks() {
 			r = see("farm job list")
 		case paused[g.Queue]:
 			kind, r = Paused, remedy{"To continue", "farm queue resume " + g.Queue}
-		case cause == waiting.Handler, cause == waiting.Label: // the other reasons say what to start
+		case cause == waiting.Handler, cause == waiting.Label: // the other reasons name the missing worker themselves
 			r = remedy{"Start a worker that has it, and see", "farm worker list"}
 		default:
 			r = see("farm worker list")
@@ -163,8 +163,8 @@ func (f *finder) failedTasks() {
 	}
 }
 
-// seeFailed returns the list of all failed tasks, or only a part of it if answers would fill its
-// first page. A healthy service can decline thousands of calls.
+// seeFailed returns the command that lists the failed tasks. A healthy service can decline thousands
+// of calls. If such answers would fill the first page, the command lists only the given part.
 func (f *finder) seeFailed(part source.Hearing) remedy {
 	if f.Overview.GetAnswers() > maxListedAnswers {
 		return see("farm task list --state " + part.String())
@@ -175,7 +175,7 @@ func (f *finder) seeFailed(part source.Hearing) remedy {
 // maxListedAnswers is the number of answers among which a person still finds the other failures.
 const maxListedAnswers = 20
 
-// inJob returns the words about the job that has some of the failed tasks, or "".
+// inJob returns the clause that names a job with some of the failed tasks, or "".
 func (f *finder) inJob(failed uint64) string {
 	switch n := f.Overview.GetFailedInJob(); {
 	case n == 0:

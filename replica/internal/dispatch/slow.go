@@ -38,8 +38,8 @@ func (d *Dispatcher) adviseStoreEvery(c *api.Complete) {
 	}
 }
 
-// defeatsStoreEvery reports whether a task uploads other things than variables, which the flag would
-// not spare it, or does something that the flag forbids.
+// defeatsStoreEvery reports whether --store-every would not help a task. The flag saves only the
+// uploads of variables, and it forbids some effects.
 func defeatsStoreEvery(c *api.Complete) bool {
 	hasLargeArguments := slices.ContainsFunc(c.Submits, func(s *api.Submit) bool { return s.Attached.GetInput() != nil })
 	uploadsMore := c.Files != nil || c.LargeResult != nil || hasLargeArguments

@@ -8,7 +8,7 @@ const (
 
 // One busy object can fill a limit, because no read should be refused while there is room. Beyond
 // each limit lies a reserve of half its size, so that the others can still read. An object or a
-// deployment gets a further read only while it has less than what it leaves free in the reserve.
+// deployment gets a further read only while its own use is below the free part of the reserve.
 // Objects can use only the first half of the reserve, so the many objects of one deployment cannot
 // keep out another deployment.
 //
@@ -25,7 +25,7 @@ func (u use) isBelow(quarters int, limit use) bool {
 	return 4*u.reads < quarters*limit.reads && 4*u.bytes < quarters*limit.bytes
 }
 
-// owners are those for whom a read counts.
+// owners has the accounts to which a read is charged.
 type owners struct{ token, deployment, object string }
 
 // uses has the use of each owner with unanswered reads.
@@ -61,7 +61,7 @@ func (a *allowance) admits(o owners) bool {
 	return hasRoom(a.total, ofFarm) && hasRoom(a.byToken[o.token], ofToken)
 }
 
-// replace changes what one read uses.
+// replace exchanges the old use of one read for its new use.
 func (a *allowance) replace(o owners, before, now use) {
 	change := use{reads: now.reads - before.reads, bytes: now.bytes - before.bytes}
 	a.total = a.total.plus(change)

@@ -99,7 +99,7 @@ func (t *Table) send(s *scheduler.State, n *scheduler.NamespaceRecord, r *read, 
 		By:         v.By,
 		Cluster:    s.Cluster(),
 
-		// Without these, the program would ask for an upgrade.
+		// Without these flags, the program would assume an older farm, and ask for an upgrade.
 		MayBlameWorker: true,
 		MayRemove:      true,
 		MayTie:         true,

@@ -158,7 +158,8 @@ func (l *leader) isLost(c *api.Complete) bool {
 		l.drop()
 		return true
 	}
-	if c.Ending == api.Ending_DRAFT_LOST || c.Base != l.version || c.Stretch != l.stretch || c.Draft != l.count {
+	namesDraft := c.Base == l.version && c.Stretch == l.stretch && c.Draft == l.count
+	if c.Ending == api.Ending_DRAFT_LOST || !namesDraft {
 		l.Fatalf("the report is %v, want version %d, stretch %d and draft %d", c, l.version, l.stretch, l.count)
 	}
 	return false

@@ -85,7 +85,7 @@ func (p *process) loseDraft(cause string) {
 	}
 }
 
-// planDraft adds to a request what the process must do with its changes.
+// planDraft sets the fields of a request that let the process keep or encode its changes.
 func (c *exchange) planDraft() error {
 	m, request := c.method, c.request.Method
 	if m.hasKeeper && !request.Current { // loading would overwrite a part of the draft

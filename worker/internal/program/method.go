@@ -58,7 +58,7 @@ type methodCall struct {
 	object       uint64        // the number for a new receiver
 	costly       bool          // as in the receiver that a new one replaces
 	forbidden    string        // the first thing that a read has done beyond reading
-	changesField bool          // that thing is the change of a field
+	changesField bool          // the forbidden act is the change of a field
 
 	runsSince atomic.Pointer[time.Time] // of the method of a read; nil while the process starts, loads or compares
 }

@@ -112,7 +112,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	}
 	switch {
 	case err != nil:
-		if ofFiles != nil { // the end of the loop is the error of the command
+		if ofFiles != nil { // only printed, because the command returns the loop's error
 			s.io.Message("%v", ofFiles)
 		}
 		return s.reportUnfinishedLoop(report, group, err)

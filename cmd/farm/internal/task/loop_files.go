@@ -118,7 +118,7 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 	return err
 }
 
-// finishNamespace tells what the folder of a namespace has received. The cell can be nil.
+// finishNamespace reports the files that the folder of a namespace has received. The cell can be nil.
 func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns string, lastCell *tasks.Info) error {
 	dir := ""
 	if f.dir != "" {

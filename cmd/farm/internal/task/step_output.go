@@ -110,7 +110,8 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 // warnOfHiddenFields warns once if a file or pipe gets less of a result than a terminal shows.
 func (s *stepOutput) warnOfHiddenFields(ns string, info *tasks.Info) {
 	hasObjects := bytes.ContainsRune(info.Value, '{')
-	if s.hasWarned || s.io.OutTerm || info.Shown == "" || !hasObjects {
+	hidesFields := info.Shown != "" && hasObjects
+	if s.hasWarned || s.io.OutTerm || !hidesFields {
 		return
 	}
 	s.hasWarned = true

@@ -81,7 +81,7 @@ func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 	return nil
 }
 
-// explainCautions says what the codes in a table mean.
+// explainCautions prints the meaning of each caution code in a table.
 func (a *actions) explainCautions(list []*tasks.Info) {
 	var listed caution.Tally
 	for _, i := range list {

@@ -25,7 +25,7 @@
 // tracker reports DRAFT_LOST. It also writes the report of a store, so an executor only runs code,
 // and lets keepers encode ([Tracker.Encoded]). An executor without processes needs to know nothing.
 //
-// Each doubt is a loss: a failure, an interrupted keeper, a success in another process. A copy with a
+// Any doubt loses the draft: a failure, an interrupted keeper, a success in another process. A copy with a
 // draft is never the base of another epoch or of a read, and an ordinary task gets it only after its
 // store. It leaves the memory as a whole, so no process can take the next copy for the one it knows.
 //

@@ -27,7 +27,7 @@ const draftTime = time.Hour
 // Process identifies a process of an executor. The tracker only compares it.
 type Process any
 
-// draft describes what a namespace has gained in a stretch. It exists from the first success on.
+// draft describes the changes of a namespace in a stretch. It exists from the first success on.
 // While it exists, the items can differ from every committed version.
 type draft struct {
 	stretch uint64
@@ -108,7 +108,7 @@ func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
 	sameEpoch := ns.Epoch == a.Assign.Epoch
 	switch {
 	case sameEpoch && (a.stretch == ns.draft.stretch || ns.inUse()):
-		return true // admit decides
+		return true // admit checks the draft when the attempt has its turn
 	case sameEpoch && ns.draft.stored:
 		ns.draft = nil
 		return true

@@ -64,7 +64,8 @@ func TestStoreHasAllChangesOfTheDraft(t *testing.T) {
 		t.Fatal("an executor gets the store of a draft without a keeper")
 	}
 	c := s.out.last
-	if len(c.Put) != 1 || string(c.Put[0].Value) != "2" || !slices.Equal(c.Delete, []string{"v/old"}) || c.Base != 1 || c.Draft != 2 {
+	hasChanges := len(c.Put) == 1 && string(c.Put[0].Value) == "2" && slices.Equal(c.Delete, []string{"v/old"})
+	if !hasChanges || c.Base != 1 || c.Draft != 2 {
 		t.Errorf("the store is %v", c)
 	}
 }

@@ -63,7 +63,7 @@ func (t *Tracker) hasSlot(l *readLine) bool {
 	return running < slots || (lacksShare && running < overflowFactor*slots)
 }
 
-// isBelowHalf reports whether an object has less than its half of the slots.
+// isBelowHalf reports whether an object uses less than half of the slots for reads.
 func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.active < t.ReadSlots()/2 }
 
 // isBusyWithQuickReads reports whether the next read must wait, see SlowRead.

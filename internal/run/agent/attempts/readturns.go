@@ -34,7 +34,7 @@ const (
 	apartFactor = 30
 )
 
-// readTurn is the part of a copy that only matters unless it is tiny.
+// readTurn records whether the reads of a copy have the turn. A tiny copy takes no turns.
 type readTurn struct {
 	hasTurn  bool
 	began    time.Time // start of the turn's first read; zero before

@@ -1,4 +1,4 @@
-// Package role lets the sandbox start this binary again for a job of its own, such as that of a guard.
+// Package role lets the sandbox start this binary again in a special role, for example as a guard.
 // Package launcher imports it, so it must stay as quick to initialize as that package demands.
 package role
 
