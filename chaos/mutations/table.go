@@ -41,7 +41,7 @@ var mutations = append([]mutation{
 		edits: []edit{
 			{"scheduler/task_attempt.go", "t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {", "t.State != Running {"},
 			{"scheduler/task_attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
-			{"replica/leases/leases.go", "		x.revoke(a.Task, a.Number, \"\")\n	}\n	x.recordBegun", "		_ = a\n	}\n	x.recordBegun"},
+			{"replica/leases/leases.go", "		x.revoke(a.Task, a.Number, \"\")\n	}\n	for _, t := range assigned", "		_ = a\n	}\n	for _, t := range assigned"},
 		},
 	},
 	{
@@ -76,7 +76,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "dropped", what: "a new leader does not send earlier assignments", promise: "goes on", scenario: "upgrades",
-		edits: []edit{{"replica/leases/leases.go", "		if !held[current] {\n			x.assign(s, t)\n", "		if !held[current] {\n"}},
+		edits: []edit{{"replica/leases/leases.go", "t.Attempt}] {\n			x.assign(s, t)\n", "t.Attempt}] {\n"}},
 	},
 	{
 		name: "map-order", what: "placement depends on the order of a Go map", promise: "one state", scenario: "zombies",
@@ -87,7 +87,7 @@ var mutations = append([]mutation{
 		edits: []edit{
 			{"scheduler/task_attempt.go", "		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n",
 				"		for _, x := range c.Submits {\n			x.ID += \"/late\"\n			if t := s.Task(c.Task); t != nil && s.Task(x.ID) == nil {\n				s.createTask(x, t, t.By)\n			}\n		}\n		return refuse(Stale, \"attempt %d of task %s is not the current one\", c.Attempt, c.Task)\n"},
-			{"replica/leases/leases.go", "	for _, a := range slices.SortedFunc(maps.Keys(held), compareAttempts) {\n", "	clear(held)\n	for _, a := range slices.SortedFunc(maps.Keys(held), compareAttempts) {\n"},
+			{"replica/leases/leases.go", "	for _, a := range slices.SortedFunc(maps.Keys(outdated), compareAttempts) {\n", "	clear(outdated)\n	for _, a := range slices.SortedFunc(maps.Keys(outdated), compareAttempts) {\n"},
 		},
 	},
 	{

@@ -321,9 +321,11 @@ func (p *position) applyClaim`}}, []string{"disk"}, "38"},
 		`x.revoke(a.Task, a.Number, "")`,
 		`_ = a`}}, []string{"stop"}, "16"},
 	{"an assigned attempt counts as started", false, []edit{{"replica/leases/leases.go",
-		`		delete(held, current)
+		`			continue
+		}
 		x.assigned[t.ID] = t.Attempt`,
-		`		delete(held, current)
+		`			continue
+		}
 		x.assigned[t.ID] = t.Attempt
 		x.began[t.ID] = t.Attempt`}}, []string{"blame"}, "held-not-begun.txt"},
 	{"farm accepts the submissions of a refused report", true, []edit{{"scheduler/task_attempt.go",
