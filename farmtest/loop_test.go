@@ -52,3 +52,18 @@ func TestRoundOutsideAStep(t *testing.T) {
 	}()
 	Run("a", func() { farm.Round() })
 }
+
+// Grid has more data than the codec accepts by default.
+type Grid struct{ Points []float64 }
+
+func (g *Grid) Grow() { g.Points = append(g.Points, make([]float64, 200_000)...) }
+
+func TestLoopKeepsLargeFields(t *testing.T) {
+	f := New(t, &Grid{})
+	if _, err := f.Loop([]string{"g"}, 2, (*Grid).Grow); err != nil {
+		t.Fatal(err)
+	}
+	if got := len(Object[Grid](f, "g").Points); got != 400_000 {
+		t.Errorf("the grid has %d points", got)
+	}
+}

@@ -7,6 +7,10 @@ import (
 	"farm/namespace/value"
 )
 
+// maxTestUnit limits an encoded field in a unit test, in bytes. It equals the default of a worker,
+// namespace.DefaultMaxValue, which programs cannot import.
+const maxTestUnit = 513 << 20
+
 // TestObject is a receiver in a unit test. It stores its fields with the codec of a worker.
 type TestObject struct {
 	receiver *value.Receiver
@@ -15,7 +19,7 @@ type TestObject struct {
 
 // NewTestObject returns a zero struct, or an error if no namespace can keep its fields.
 func NewTestObject(rt reflect.Type) (*TestObject, error) {
-	r, err := newReceiver(rt, 0)
+	r, err := newReceiver(rt, maxTestUnit)
 	if err != nil {
 		return nil, err
 	}
