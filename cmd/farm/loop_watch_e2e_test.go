@@ -83,4 +83,10 @@ func (f loopFarm) deliversItsFiles() {
 	submit("round 2, u: the step is too large", "--ns", "u", "--rounds", "5", "--store-every", "1m", "--out-dir", out+"/d")
 	wantFiles("d", all)
 	submit(`round 1, u: farm has discarded the created files, such as "frame-6"`, "--ns", "u", "--rounds", "2")
+
+	// Empty folders get a message only if no namespace has written a file.
+	r := runProcess(f.T, f.dir, "", "submit", "--call", "Tile.Lead", "--ns", "v{0..1}", "--rounds", "2", "--out-dir", out+"/e", film)
+	if !strings.Contains(r.err, "wrote 2 files") || strings.Contains(r.err, "no file was written") {
+		f.Errorf("with files of one namespace: %+v", r)
+	}
 }

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -112,10 +113,24 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 	if err != nil {
 		return err
 	}
+	// Often one namespace writes the files for all. Then the empty folders deserve no message.
+	hasFiles := func(ns string) bool {
+		files, _ := f.files.Saved(ns)
+		return files > 0
+	}
+	someHaveFiles := slices.ContainsFunc(l.Namespaces, hasFiles)
 	for _, ns := range l.Namespaces {
+		if someHaveFiles && !hasFiles(ns) && createdNothing(lastCells[ns]) {
+			continue
+		}
 		err = errors.Join(err, f.finishNamespace(ctx, l, ns, lastCells[ns]))
 	}
 	return err
+}
+
+// createdNothing reports whether a cell has neither kept nor discarded files. The cell can be nil.
+func createdNothing(cell *tasks.Info) bool {
+	return cell == nil || (cell.CreatedBytes == 0 && cell.Discarded == "")
 }
 
 // finishNamespace reports the files that the folder of a namespace has received. The cell can be nil.

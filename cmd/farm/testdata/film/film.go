@@ -2,12 +2,21 @@
 package film
 
 import (
+	"farm"
 	"fmt"
 	"os"
 )
 
 // Tile is the state of a namespace.
 type Tile struct{ T int }
+
+// Lead runs a round only in the first namespace of the group.
+func (t *Tile) Lead() error {
+	if _, me := farm.Group(); me > 0 {
+		return nil
+	}
+	return t.Advance()
+}
 
 // Advance runs a round.
 func (t *Tile) Advance() error {
