@@ -46,6 +46,7 @@ var gateChoices = map[string]choice{
 	}},
 	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":       {except: []string{"TestProduction"}},
+	"farm/examples/magnet":        {except: []string{"TestShowcase"}},
 	"farm/examples/tickets":       {except: []string{"TestLargeSale"}},
 	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter": {only: []string{
