@@ -14,7 +14,7 @@ import "embed"
 //go:embed crawler-sim/crawler.go crawler-sim/start.jsonl
 //go:embed regression/run.sh
 //go:embed heat/strip.go heat/run.sh
-//go:embed descent/model.go descent/trainer.go descent/shard.go descent/run.sh
+//go:embed descent/model.go descent/shard.go descent/run.sh
 //go:embed stencil/run.sh stencil/strip/strip.go
 //go:embed accounts/bank/bank.go
 var Files embed.FS
@@ -36,7 +36,7 @@ var All = []Example{
 	{"crawler-sim", "a job that grows while it runs", "farm map --call Start --fold index:Add --in start.jsonl crawler.go"},
 	{"regression", "matrices of gonum in a namespace", "sh run.sh"},
 	{"heat", "namespaces that exchange messages, as with MPI", "sh run.sh"},
-	{"descent", "shared parameters, a barrier and a reduction", "sh run.sh"},
-	{"stencil", "a compiled program with methods and messages; needs Go", "sh run.sh"},
+	{"descent", "a loop that ends when it has converged", "sh run.sh"},
+	{"stencil", "a loop of compiled methods that exchange messages; needs Go", "sh run.sh"},
 	{"accounts", "a deployed service; needs Go", "farm deploy --ns 'acct-*=Account' ./bank && farm call acct-7 Account.Deposit 100"},
 }

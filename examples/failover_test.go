@@ -18,13 +18,23 @@ import (
 )
 
 // workCounter describes a variable whose sum over some namespaces grows to total while an example runs.
+// Without a variable, it counts the rounds of the running loop.
 type workCounter struct {
 	namespaces, variable string
 	total                int
 }
 
 // read returns the sum as a node knows it, or 0 while the variables do not exist.
-func (p workCounter) read(ctx context.Context, view *tasks.View) (sum int) {
+func (p workCounter) read(ctx context.Context, c *tasks.Client, view *tasks.View) (sum int) {
+	if p.variable == "" {
+		loops, _ := c.Loops(ctx)
+		for _, l := range loops {
+			if l.State == tasks.Running {
+				return l.Done
+			}
+		}
+		return 0
+	}
 	values, _ := tasks.Pull[int](ctx, view.Stale(), p.variable)
 	for _, v := range values {
 		sum += v
@@ -83,7 +93,7 @@ func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p work
 			return false
 		case <-time.After(10 * time.Millisecond):
 		}
-		if done := p.read(ctx, view); done < p.total/5 || done == p.total {
+		if done := p.read(ctx, f.client, view); done < p.total/5 || done == p.total {
 			continue
 		}
 		status, err := f.client.Status(ctx)
@@ -92,7 +102,7 @@ func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p work
 		}
 		leader := slices.IndexFunc(f.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == status.Leader })
 		noError(t, f.Kill(leader))
-		done := p.read(ctx, view)
+		done := p.read(ctx, f.client, view)
 		t.Logf("killed %s at %d of %d", status.Leader, done, p.total)
 		noError(t, f.Restart(ctx, leader))
 		return done > 0 && done < p.total*9/10
@@ -134,7 +144,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		checkPlate(t, "plate.json")
 	})
 	t.Run("stencil", func(t *testing.T) {
-		f.run(t, workCounter{"stencil{0..3}", "Steps", 400}, "sh", here+"/stencil/run.sh")
+		f.run(t, workCounter{"stencil{0..3}", "", 100}, "sh", here+"/stencil/run.sh")
 		checkPlate(t, "stencil.json")
 	})
 	t.Run("kmeans", func(t *testing.T) {

@@ -22,6 +22,18 @@
 // With [View.WithMessages], such a step also waits for the messages that it sends. [Client.Update] changes several variables
 // in one transaction.
 //
+// # Loops
+//
+// With [StepOptions].Rounds, [View.Step] lets the farm repeat a step, so the computation outlives
+// your program. A round begins when the messages of the round before have ended:
+//
+//	step := program.Method("Part.Step")
+//	step.ID = "plate" // the same call finds this loop again
+//	report, err := view.Step(ctx, step, tasks.StepOptions{Rounds: 10_000})
+//
+// The method finds its neighbours with farm.Group, and ends the loop early with farm.VoteToStop.
+// If each round changes much data, set StoreEvery. [Client.Loop] shows the progress of any loop.
+//
 // # Objects
 //
 // After "farm deploy --ns 'acct-*=Account' ./bank", each of these namespaces is one bank.Account. [Method1] declares
@@ -32,6 +44,13 @@
 //	money, err := Deposit("acct-7", 100).Call(ctx, c)
 //
 // The methods themselves use package [farm] for messages and timers.
+//
+// The calls of an object run one after another. A read does not wait for them, and changes nothing.
+// Put the line "//farm:read" above the method, and use [MethodCall.Read]:
+//
+//	var Show = tasks.Method0[bank.Account, bank.Statement]((*bank.Account).Show, tasks.Task{})
+//
+//	statement, err := Show("acct-7").Read(ctx, c)
 //
 // # Handlers
 //

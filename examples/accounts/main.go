@@ -49,11 +49,13 @@ func serve(listen string) error {
 	return web.Serve(l)
 }
 
-// routes turns each request into one call. A real service must also authenticate its callers.
+// routes turns each GET into a read, and each POST into one call.
+// A real service must also authenticate its callers.
 func routes(c *tasks.Client) http.Handler {
 	web := http.NewServeMux()
 	web.HandleFunc("GET /{name}", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, r, c, show(account(r, "name")))
+		result, err := show(account(r, "name")).Read(r.Context(), c)
+		reply(w, result, err)
 	})
 	web.HandleFunc("POST /{name}/deposit/{cents}", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, r, c, deposit(account(r, "name"), cents(r)))
@@ -85,15 +87,23 @@ func answer[Out any](w http.ResponseWriter, r *http.Request, c *tasks.Client, ca
 		call = call.With(tasks.Task{ID: account(r, "name") + ":" + key, Keep: repeatTime})
 	}
 	result, err := call.Call(r.Context(), c)
+	reply(w, result, err)
+}
+
+// reply writes the outcome of a call or a read.
+func reply(w http.ResponseWriter, result any, err error) {
+	isBusy := errors.Is(err, tasks.ErrNoRoom) || errors.Is(err, tasks.ErrTimeout)
 	failure, failed := errors.AsType[*tasks.TaskError](err)
 	switch {
 	case err == nil:
 		_ = json.NewEncoder(w).Encode(result) // fails only if the caller has left
 	case failed && failure.Kind == "error": // the method has returned it
 		http.Error(w, failure.Message, http.StatusUnprocessableEntity)
+	case errors.Is(err, tasks.ErrNotFound) && !errors.Is(err, tasks.ErrNoMethod): // a read has found no object
+		http.Error(w, "there is no such account", http.StatusUnprocessableEntity)
 	case errors.Is(err, tasks.ErrInvalid), errors.Is(err, tasks.ErrConflict):
 		http.Error(w, err.Error(), http.StatusBadRequest)
-	case errors.Is(err, tasks.ErrUnavailable): // the call may have happened, so the caller repeats it with its key
+	case isBusy, errors.Is(err, tasks.ErrUnavailable): // the call may have happened, so the caller repeats it with its key
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	default:
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -7,12 +7,7 @@ FARM=${FARM:-farm}
 here=$(cd "$(dirname "$0")" && pwd)
 
 "$FARM" exec model - <"$here/model.go"
-"$FARM" exec trainer - <"$here/trainer.go"
 "$FARM" exec 'shard{0..3}' - <"$here/shard.go"
 "$FARM" exec 'shard{0..3}' 'Start()'
-"$FARM" exec trainer 'Descend()'
-
-# The shards and the trainer now work without this script.
-"$FARM" submit -c 'import ("farm"; "fmt"; "ns/model")
-farm.Wait(model.Done())
-fmt.Printf("weights after %d rounds: %.2f\n", model.Round, model.Weights)'
+"$FARM" exec --rounds 1000 'shard{0..3}' 'Step()'
+"$FARM" exec model 'import "fmt"; _, _ = fmt.Printf("weights after %d rounds: %.2f\n", Round, Weights)'

@@ -1,15 +1,12 @@
 //go:build ignore
 
 // Package shard holds a part of the samples. It runs in each of the namespaces shard0 to shard3. The
-// build constraint hides this file from the go command, because its imports exist only in tasks.
+// build constraint hides this cell from the go command.
 package shard
 
 import (
 	"farm"
-	"fmt"
 	"math/rand"
-
-	"ns/model"
 )
 
 type sample struct {
@@ -18,35 +15,36 @@ type sample struct {
 }
 
 var (
-	rank    int
 	samples []sample
+	weights [3]float64
 )
 
-// Start makes noisy samples of y = 3 + 2a - b, and begins the first round.
+// Start makes noisy samples of y = 3 + 2a - b.
 func Start() {
-	fmt.Sscanf(farm.Namespace(), "shard%d", &rank)
-	r := rand.New(rand.NewSource(int64(rank)))
+	_, me := farm.Group()
+	r := rand.New(rand.NewSource(int64(me)))
 	for range 250 {
 		a, b := 2*r.Float64()-1, 2*r.Float64()-1
 		samples = append(samples, sample{[3]float64{1, a, b}, 3 + 2*a - b + r.NormFloat64()/100})
 	}
-	Learn(0)
 }
 
-// Learn reports the gradient of the squared error at the weights of a round.
-func Learn(round int) {
-	farm.Wait(model.Round == round) // the barrier: all shards have reported in the round before
-	if model.Done() {
-		return
-	}
+// Step reports the gradient of the squared error to the model.
+func Step() {
 	var gradient [3]float64
-	w := model.Weights
 	for _, s := range samples {
-		miss := w[0]*s.x[0] + w[1]*s.x[1] + w[2]*s.x[2] - s.y
+		miss := weights[0]*s.x[0] + weights[1]*s.x[1] + weights[2]*s.x[2] - s.y
 		for i, x := range s.x {
 			gradient[i] += miss * x / float64(len(samples))
 		}
 	}
-	farm.Send("trainer", "Report", rank, gradient)
-	farm.Send(farm.Namespace(), "Learn", round+1)
+	farm.Send("model", "Report", gradient)
+}
+
+// Update receives the weights for the next round. The loop ends when all shards vote.
+func Update(next [3]float64, converged bool) {
+	weights = next
+	if converged {
+		farm.VoteToStop()
+	}
 }

@@ -11,5 +11,5 @@ here=$(cd "$(dirname "$0")" && pwd)
 "$FARM" exec 'strip{0..3}' 'Start()'
 
 # The strips now work without this script.
-"$FARM" exec 'strip{0..3}' 'farm.Wait(Done()); fmt.Sprintf("%4.1f", Rows[0][1:9])'
+"$FARM" exec 'strip{0..3}' 'import "fmt"; farm.Wait(Done()); fmt.Sprintf("%4.1f", Rows[0][1:9])'
 "$FARM" gather 'strip{0..3}' Rows >plate.json

@@ -1,14 +1,12 @@
 //go:build ignore
 
 // Package strip computes a strip of a plate whose left edge is hot. It runs in each of the namespaces
-// strip0 to strip3. The build constraint hides this file from the go command, because package farm
-// exists only in tasks.
+// strip0 to strip3. The build constraint hides this cell from the go command.
 package strip
 
 import (
 	"farm"
 	"farm/coord"
-	"fmt"
 )
 
 const (
@@ -24,7 +22,8 @@ type Row [width]float64
 var (
 	Rows         [height]Row
 	Steps        int                // finished steps
-	rank         int                // position of the strip, from the top
+	names        []string           // of all strips, from the top
+	rank         int                // position of this strip
 	above, below coord.Mailbox[Row] // borders of the neighbours, the oldest first
 )
 
@@ -34,7 +33,7 @@ func FromBelow(border Row) { below.Put(border) }
 
 // Start heats the edge and begins the first step.
 func Start() {
-	fmt.Sscanf(farm.Namespace(), "strip%d", &rank)
+	names, rank = farm.Group()
 	for y := range Rows {
 		Rows[y][0] = 100
 	}
@@ -44,10 +43,10 @@ func Start() {
 // exchange sends the borders to the neighbours, and the next step to this strip.
 func exchange() {
 	if rank > 0 {
-		farm.Send(fmt.Sprint("strip", rank-1), "FromBelow", Rows[0])
+		farm.Send(names[rank-1], "FromBelow", Rows[0])
 	}
 	if rank < strips-1 {
-		farm.Send(fmt.Sprint("strip", rank+1), "FromAbove", Rows[height-1])
+		farm.Send(names[rank+1], "FromAbove", Rows[height-1])
 	}
 	farm.Send(farm.Namespace(), "Step")
 }

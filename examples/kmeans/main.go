@@ -6,7 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
+	"os/signal"
 
 	"farm/examples/kmeans/model"
 	"farm/tasks"
@@ -17,6 +17,7 @@ var (
 	shards = flag.Int("shards", 4, "number of namespaces")
 	points = flag.Int("points", 10_000, "number of points in each namespace")
 	rounds = flag.Int("rounds", 20, "number of rounds")
+	id     = flag.String("id", "", "ID of the loop; the same command with the same ID continues it")
 )
 
 func main() {
@@ -28,6 +29,8 @@ func main() {
 }
 
 func cluster(ctx context.Context) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
 	c, err := tasks.Connect(ctx)
 	if err != nil {
 		return err
@@ -41,23 +44,21 @@ func cluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = view.Each(ctx, func(ctx context.Context, n *tasks.Namespace) error {
-		seed := slices.Index(view.Names(), n.Name())
-		generate := program.Method("Shard.Generate", seed, *points)
-		generate.Namespace = n.Name()
-		_, err := c.Run(ctx, generate)
-		return err
-	})
-	if err != nil {
+	start, step := program.Method("Shard.Start", *points), program.Method("Shard.Step")
+	if *id != "" { // the setup needs an ID too, so that a second run skips it
+		start.ID, step.ID = *id+"-setup", *id
+	}
+	if _, err := view.Step(ctx, start, tasks.StepOptions{}); err != nil {
 		return err
 	}
-	centres := model.FirstCentres()
-	for range *rounds {
-		sums, err := tasks.CallEach[model.Sums](ctx, view, program.Method("Shard.Assign", centres))
-		if err != nil {
+	if *rounds > 0 {
+		if _, err := view.Step(ctx, step, tasks.StepOptions{Rounds: *rounds, Cancel: true}); err != nil {
 			return err
 		}
-		centres = model.Means(sums)
+	}
+	var centres [model.Clusters]model.Point
+	if err := c.Namespace("kmeans0").Get(ctx, "Centres", &centres); err != nil {
+		return err
 	}
 	for _, centre := range centres {
 		fmt.Printf("centre near %.1f: %v\n", centre[0], centre[:2])

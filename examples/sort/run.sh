@@ -7,9 +7,9 @@ FARM=${FARM:-farm}
 
 seq 10006 | awk '{print $1 * 7919 % 10007}' | "$FARM" scatter 'sort{0..7}' keys -
 "$FARM" exec 'sort{0..7}' - <<'EOF'
-import ("farm"; "fmt"; "sort")
+import ("farm"; "sort")
 
-const parts, perPart = 8, 16
+const sampleSize = 16
 
 var samples, mine []int
 
@@ -18,21 +18,23 @@ func Take(some []int)   { mine = append(mine, some...) }
 
 // announce gives every part the same few keys of this part.
 func announce() {
-	for i := range parts {
-		farm.Send(fmt.Sprint("sort", i), "Sample", keys[:perPart])
+	names, _ := farm.Group()
+	for _, name := range names {
+		farm.Send(name, "Sample", keys[:sampleSize])
 	}
 }
 
 // shuffle sends each key to the part that owns its range of the samples.
 func shuffle() {
+	names, _ := farm.Group()
 	sort.Ints(samples)
-	buckets := make([][]int, parts)
+	buckets := make([][]int, len(names))
 	for _, key := range keys {
-		owner := sort.SearchInts(samples[1:], key) / perPart
+		owner := sort.SearchInts(samples[1:], key) / sampleSize
 		buckets[owner] = append(buckets[owner], key)
 	}
 	for i, bucket := range buckets {
-		farm.Send(fmt.Sprint("sort", i), "Take", bucket)
+		farm.Send(names[i], "Take", bucket)
 	}
 }
 EOF

@@ -6,9 +6,8 @@ set -eu
 FARM=${FARM:-farm}
 here=$(cd "$(dirname "$0")" && pwd)
 
-"$FARM" submit --ns 'stencil{0..3}' --call Strip.Reset "$here/strip"
-"$FARM" submit --ns 'stencil{0..3}' --call Strip.Start --json-input 100 "$here/strip"
+"$FARM" submit --ns 'stencil{0..3}' --call Part.Reset "$here/strip"
+"$FARM" submit --ns 'stencil{0..3}' --call Part.Step --rounds 100 "$here/strip"
 
-# The strips now work without this script. A cell waits for their end.
-"$FARM" exec 'stencil{0..3}' 'import ("farm"; "fmt"); farm.Wait(Steps == Goal); fmt.Sprintf("%4.1f", Rows[0][1:9])'
+"$FARM" exec 'stencil{0..3}' 'import "fmt"; fmt.Sprintf("%4.1f", Rows[0][1:9])'
 "$FARM" gather 'stencil{0..3}' Rows >stencil.json

@@ -52,11 +52,13 @@ func serve(listen string, mock bool) error {
 	return server.Serve(l)
 }
 
-// routes turns each request into one call. A real service must also authenticate its callers.
+// routes turns each GET into a read, and each POST into one call.
+// A real service must also authenticate its callers.
 func routes(c *tasks.Client) *http.ServeMux {
 	web := http.NewServeMux()
 	web.HandleFunc("GET /orders/{name}", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, r, c, show(order(r)))
+		result, err := show(order(r)).Read(r.Context(), c)
+		reply(w, result, err)
 	})
 	web.HandleFunc("POST /orders/{name}/seats/{seats}", func(w http.ResponseWriter, r *http.Request) {
 		var seats []int
@@ -81,15 +83,23 @@ func answer[Out any](w http.ResponseWriter, r *http.Request, c *tasks.Client, ca
 		call = call.With(tasks.Task{ID: order(r) + ":" + key, Keep: repeatTime})
 	}
 	result, err := call.Call(r.Context(), c)
+	reply(w, result, err)
+}
+
+// reply writes the outcome of a call or a read.
+func reply(w http.ResponseWriter, result any, err error) {
+	isBusy := errors.Is(err, tasks.ErrNoRoom) || errors.Is(err, tasks.ErrTimeout)
 	failure, failed := errors.AsType[*tasks.TaskError](err)
 	switch {
 	case err == nil:
 		_ = json.NewEncoder(w).Encode(result) // fails only if the caller has left
 	case failed && failure.Kind == "error": // the method has returned it
 		http.Error(w, failure.Message, http.StatusUnprocessableEntity)
+	case errors.Is(err, tasks.ErrNotFound) && !errors.Is(err, tasks.ErrNoMethod): // a read has found no object
+		http.Error(w, "there is no such order", http.StatusUnprocessableEntity)
 	case errors.Is(err, tasks.ErrInvalid), errors.Is(err, tasks.ErrConflict):
 		http.Error(w, err.Error(), http.StatusBadRequest)
-	case errors.Is(err, tasks.ErrUnavailable): // the call may have happened, so the caller repeats it with its key
+	case isBusy, errors.Is(err, tasks.ErrUnavailable): // the call may have happened, so the caller repeats it with its key
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	default:
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -99,10 +99,12 @@ func (a *Account) Close(heir string) error {
 	return a.Pay(heir, a.Money)
 }
 
-// Show returns the statement of the account.
+// Show returns the statement of the account. As a read, it does not wait behind other calls.
+//
+//farm:read
 func (a *Account) Show() (Statement, error) {
 	if !a.open {
-		return Statement{}, errNotOpen // a failed call creates no namespace
+		return Statement{}, errNotOpen
 	}
 	return Statement{Money: a.Money, Bills: a.Bills, NextFee: Fee}, nil
 }

@@ -1,4 +1,5 @@
-// Package model clusters points with k-means. It is plain Go, and knows nothing of farm.
+// Package model clusters points with k-means. This file is plain Go, and loop.go lets a farm
+// run it in several shards.
 package model
 
 import (
@@ -16,8 +17,10 @@ type Point = [8]float64
 
 // Shard has a part of the points. In farm, each field is a variable of a namespace.
 type Shard struct {
-	Points []Point
-	rounds int
+	Points    []Point
+	Centres   [Clusters]Point
+	rounds    int
+	collected []Sums // of this round, in the first shard
 }
 
 // Sums has the total and the number of the points that are nearest to each centre.

@@ -1,21 +1,15 @@
-// Package strip computes a strip of a plate whose left edge is hot.
 package strip
+
+// This file stays only for scripts that call Strip.Start. To write a stencil, copy strip.go.
 
 import (
 	"farm"
 	"fmt"
 )
 
-const (
-	strips = 4
-	height = 4 // of a strip
-	width  = 32
-)
+const strips = 4
 
-// Row contains the temperatures of one row of the plate.
-type Row [width]float64
-
-// Strip is the state of one of the namespaces stencil0 to stencil3.
+// Strip is a [Part] that drives itself without a loop, in the namespaces stencil0 to stencil3.
 type Strip struct {
 	Rows         [height]Row
 	Steps, Goal  int
@@ -25,10 +19,9 @@ type Strip struct {
 
 // Reset cools the strip, and heats its left edge.
 func (s *Strip) Reset() error {
-	*s = Strip{}
-	for y := range s.Rows {
-		s.Rows[y][0] = 100
-	}
+	var p Part
+	p.Reset()
+	*s = Strip{Rows: p.Rows}
 	_, err := fmt.Sscanf(farm.Namespace(), "stencil%d", &s.rank)
 	return err
 }
@@ -66,17 +59,12 @@ func (s *Strip) sendEdges() {
 	}
 }
 
-// advance makes the steps for which both edges have arrived. A step sets each point to the mean of the four around it.
+// advance makes the steps for which both edges have arrived.
 func (s *Strip) advance() {
 	for s.Steps < s.Goal && len(s.above) > 0 && len(s.below) > 0 {
-		old := [height + 2]Row{0: s.above[0], height + 1: s.below[0]}
-		copy(old[1:], s.Rows[:])
-		s.above, s.below = s.above[1:], s.below[1:]
-		for y := 1; y <= height; y++ {
-			for x := 1; x < width-1; x++ {
-				s.Rows[y-1][x] = (old[y-1][x] + old[y+1][x] + old[y][x-1] + old[y][x+1]) / 4
-			}
-		}
+		p := Part{Rows: s.Rows, top: s.above[0], bottom: s.below[0]}
+		p.relax()
+		s.Rows, s.above, s.below = p.Rows, s.above[1:], s.below[1:]
 		s.Steps++
 		if s.Steps < s.Goal {
 			s.sendEdges()

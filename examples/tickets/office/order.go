@@ -52,7 +52,9 @@ type Order struct {
 // The error keeps a mistyped name from creating an empty order.
 var errNoOrder = errors.New("there is no such order")
 
-// Show returns the order.
+// Show returns the order. As a read, it does not wait behind other calls.
+//
+//farm:read
 func (o *Order) Show() (Order, error) {
 	if o.State == "" {
 		return Order{}, errNoOrder
