@@ -32,7 +32,7 @@ import (
 //	python FILE   is saved too
 //	text          is the expected output of the commands before it
 //
-// Other blocks are only for reading: "python" and "go" without a file, and blocks without info.
+// Other blocks are only for reading: "python" and "go" without a file, "dockerfile", and blocks without info.
 type block struct {
 	info, text string
 	line       int
@@ -115,7 +115,7 @@ func runBlocks(t *testing.T, page string, chosen []block, bin string) {
 				break
 			}
 			script.WriteString(b.text)
-		case kind == "python", kind == "go", kind == "":
+		case kind == "python", kind == "go", kind == "dockerfile", kind == "":
 		default:
 			t.Fatalf("%s:%d: what is a block of %q?", page, b.line, b.info)
 		}
