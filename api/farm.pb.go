@@ -2381,11 +2381,14 @@ type Work struct {
 	Files     map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
 	// Engine that runs the code: "ssa" (the vm) or "yaegi". Empty: the engine of the namespace, or
 	// "ssa" if it has none.
-	Engine    string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
-	Handler   string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
-	Input     []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
-	IsMessage bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
-	Encoded   [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
+	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
+	// Replaces an empty engine if the namespace is private or empty when the task starts. Subtasks
+	// that are cells inherit it. From feature level 10.
+	DefaultEngine string   `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"`
+	Handler       string   `protobuf:"bytes,30,opt,name=handler,proto3" json:"handler,omitempty"`                        // instead of source: name of the handler to call
+	Input         []byte   `protobuf:"bytes,31,opt,name=input,proto3" json:"input,omitempty"`                            // input of the handler, as JSON
+	IsMessage     bool     `protobuf:"varint,260,opt,name=is_message,json=isMessage,proto3" json:"is_message,omitempty"` // call the function once, with inputs as its arguments
+	Encoded       [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
 	// Set for the tasks of a map: if the inputs cannot succeed together, the farm may divide it. The task then
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
 	Divisible    bool        `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
@@ -2504,6 +2507,13 @@ func (x *Work) GetFiles() map[string][]byte {
 func (x *Work) GetEngine() string {
 	if x != nil {
 		return x.Engine
+	}
+	return ""
+}
+
+func (x *Work) GetDefaultEngine() string {
+	if x != nil {
+		return x.DefaultEngine
 	}
 	return ""
 }
@@ -5474,7 +5484,8 @@ type SetKey struct {
 	Drop bool `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
 	// With unit: ignore the fields that the variable's type lacks, and name them in the notice of the task. Earlier
 	// releases refuse such fields.
-	Lenient       bool `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
+	Lenient       bool   `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
+	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty. From feature level 10
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5591,6 +5602,13 @@ func (x *SetKey) GetLenient() bool {
 		return x.Lenient
 	}
 	return false
+}
+
+func (x *SetKey) GetDefaultEngine() string {
+	if x != nil {
+		return x.DefaultEngine
+	}
+	return ""
 }
 
 type DeleteKey struct {
@@ -6342,8 +6360,9 @@ type JobSpec struct {
 	FoldAnyOrder  bool                   `protobuf:"varint,6,opt,name=fold_any_order,json=foldAnyOrder,proto3" json:"fold_any_order,omitempty"`                                      // fold the results as they arrive and not in the order of their inputs
 	// Refuse inputs with fields that the parameter's type does not have, or with arrays of another
 	// length.
-	Strict bool   `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
-	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
+	Strict        bool   `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
+	Engine        string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`                                      // as in Work; for a fold it matters only if the namespace is empty
+	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // as in Work, for the fold and the tasks without a source of their own
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
 	Kind            string            `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -6442,6 +6461,13 @@ func (x *JobSpec) GetStrict() bool {
 func (x *JobSpec) GetEngine() string {
 	if x != nil {
 		return x.Engine
+	}
+	return ""
+}
+
+func (x *JobSpec) GetDefaultEngine() string {
+	if x != nil {
+		return x.DefaultEngine
 	}
 	return ""
 }
@@ -10795,7 +10821,7 @@ type Namespace struct {
 	Variables     []*VariableInfo        `protobuf:"bytes,10,rep,name=variables,proto3" json:"variables,omitempty"`
 	Declarations  []*Declaration         `protobuf:"bytes,11,rep,name=declarations,proto3" json:"declarations,omitempty"`
 	Stored        []*Item                `protobuf:"bytes,12,rep,name=stored,proto3" json:"stored,omitempty"`
-	Engine        string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // only in the reply to GetNamespace
+	Engine        string                 `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; the lists of earlier releases lack it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20480,7 +20506,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\b\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xb4\b\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -20490,7 +20516,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\x12!\n" +
 	"\x03set\x18\x06 \x01(\v2\x0f.farm.v1.SetKeyR\x03set\x12.\n" +
 	"\x05files\x18\a \x03(\v2\x18.farm.v1.Work.FilesEntryR\x05files\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\x12\x18\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\x12&\n" +
+	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x18\n" +
 	"\ahandler\x18\x1e \x01(\tR\ahandler\x12\x14\n" +
 	"\x05input\x18\x1f \x01(\fR\x05input\x12\x1e\n" +
 	"\n" +
@@ -20761,7 +20788,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xae\x02\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xd6\x02\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -20774,7 +20801,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04mode\x18\x99\x01 \x01(\rR\x04mode\x12\x19\n" +
 	"\aexample\x18\x9a\x01 \x01(\fR\aexample\x12\x13\n" +
 	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\x12\x19\n" +
-	"\alenient\x18\xf4\r \x01(\bR\alenient\"K\n" +
+	"\alenient\x18\xf4\r \x01(\bR\alenient\x12&\n" +
+	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -20825,7 +20853,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xec\x05\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\x94\x06\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -20834,7 +20862,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\x05 \x03(\v2\x1b.farm.v1.JobSpec.FilesEntryR\x05files\x12$\n" +
 	"\x0efold_any_order\x18\x06 \x01(\bR\ffoldAnyOrder\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x16\n" +
-	"\x06engine\x18< \x01(\tR\x06engine\x12\x13\n" +
+	"\x06engine\x18< \x01(\tR\x06engine\x12&\n" +
+	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12\x19\n" +
 	"\ahandler\x18\xd5\x02 \x01(\tR\ahandler\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x13\n" +

@@ -26,8 +26,10 @@ const notForUsers = "It is not meant for users."
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
 var needed = map[string][]string{
-	"the leader retries the tasks of a job in the order of their inputs": {"replica/apiconv.Retry"},
-	"the leader tells that a straggling batch will yield":                {"replica/apiconv.MayYield", "replica/apiconv.WillYield"},
+	"a list shows the engines of namespaces without reading all their items": {"scheduler.State.FirstKey"},
+	"a set gives a new namespace the engine of FARM_ENGINE":                  {"namespace.Given.Engine"},
+	"the leader retries the tasks of a job in the order of their inputs":     {"replica/apiconv.Retry"},
+	"the leader tells that a straggling batch will yield":                    {"replica/apiconv.MayYield", "replica/apiconv.WillYield"},
 	"an undo reports the messages that it has removed and kept": {
 		"scheduler.StepInfo.Kept", "scheduler.StepInfo.Removed", "scheduler.StepDetails.Kept", "scheduler.StepDetails.Removed",
 	},

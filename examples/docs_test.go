@@ -235,15 +235,15 @@ func splitReadme(t *testing.T) (before, after []block) {
 }
 
 // runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
-// The second block has the beginning of its output.
-func runFirstCommand(t *testing.T, binary string) {
+// The second block has the beginning of its output. It returns the folder of that copy.
+func runFirstCommand(t *testing.T, binary string) (dir string) {
 	page := blocks(t, readme)
 	line, _, _ := strings.Cut(page[0].text, "\n")
 	args, ok := strings.CutPrefix(line, "go run ./cmd/farm ")
 	if !ok {
 		t.Fatalf("the first command is %q", line)
 	}
-	dir := t.TempDir()
+	dir = t.TempDir()
 	if err := os.CopyFS(filepath.Join(dir, "examples", "wordcount"), os.DirFS("wordcount")); err != nil {
 		t.Fatal(err)
 	}
@@ -254,6 +254,7 @@ func runFirstCommand(t *testing.T, binary string) {
 	if want := strings.TrimSuffix(page[1].text, "…\n"); err != nil || !strings.HasPrefix(string(got), want) {
 		t.Errorf("%v, it prints\n%snot\n%s", err, got, want)
 	}
+	return dir
 }
 
 // TestPagesOnAFarm runs the commands of each page on a farm of its own.

@@ -137,6 +137,8 @@ type Given struct {
 	Variables func() Items
 	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil, such fields are an error.
 	Warn func(notice string)
+	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is empty.
+	Engine string
 }
 
 // JSON returns the value as JSON, or an error if that would lose a part of it.
@@ -153,6 +155,23 @@ func (x Given) JSON() ([]byte, error) {
 // Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON. For a unit,
 // the delta can also declare the types of the value.
 func (x Given) Set(items Items, name string) (Delta, error) {
+	if x.Engine == "" {
+		return x.set(items, name)
+	}
+	if !KnownEngine(x.Engine) {
+		return Delta{}, fmt.Errorf("%w: unknown engine %.100q", ErrBadValue, x.Engine)
+	}
+	header := Items{item.EngineKey: item.Engine(x.Engine)}
+	d, err := x.set(header, name)
+	if err != nil {
+		return Delta{}, err
+	}
+	maps.Copy(d.Put, header)
+	return d, nil
+}
+
+// set is Set for a namespace that keeps its engine.
+func (x Given) set(items Items, name string) (Delta, error) {
 	if err := checkVariableName(items, name); err != nil {
 		return Delta{}, err
 	}

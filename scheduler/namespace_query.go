@@ -59,6 +59,16 @@ func (s *State) StoredItems(ns string, since uint64, fn func(it Item, version ui
 	s.namespaces.eachItem(ns, since, fn)
 }
 
+// FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
+func (s *State) FirstKey(ns string) (key string) {
+	prefix := itemKey(ns, "")
+	s.namespaces.rec.Scan(prefix, "", func(k string, _ []byte) bool {
+		key = k[len(prefix):]
+		return false
+	})
+	return key
+}
+
 // History returns the kept versions of a namespace, the newest first.
 func (s *State) History(ns string) []Version {
 	return s.namespaces.history(ns)

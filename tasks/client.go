@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/work/awaited"
+	"farm/internal/work/engines"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
@@ -75,6 +76,10 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if o.Timeout == 0 {
 		o.Timeout = DefaultTimeout
 	}
+	engine, err := engines.OfClient(ctx)
+	if err != nil {
+		return nil, conn.Invalid(err)
+	}
 	d, err := o.newDialer(addrs)
 	if err != nil {
 		return nil, err
@@ -83,6 +88,7 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	opened.DefaultEngine = engine
 	farm := record.Farm{Conn: opened, Cargo: cargo.NewCarrier(opened, NewID())}
 	return &Client{conn: opened, farm: farm, stepCredit: semaphore.NewWeighted(maxWaitingBytes)}, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/base/sys/localdir"
 	"farm/internal/credential"
+	"farm/internal/work/engines"
 	"farm/tasks/internal/conn"
 )
 
@@ -22,10 +23,17 @@ import (
 // Unlike the command, Connect neither starts a local farm nor keeps it running, so use "farm dev". If that farm is not
 // running, the error is ErrUnavailable, even after a login. Otherwise Connect fails as [Dial] does.
 // [Options] says where the token comes from.
+//
+// Like the command, the client gives its new namespaces and private cells the engine in the
+// environment variable FARM_ENGINE, vm or yaegi. Another value is ErrInvalid. [Dial] ignores the variable.
 func Connect(ctx context.Context) (*Client, error) { return Options{}.Connect(ctx) }
 
 // Connect is like the function [Connect], with these options.
 func (o Options) Connect(ctx context.Context) (*Client, error) {
+	if _, err := engines.FromEnvironment(); err != nil { // before the wait for a local farm
+		return nil, conn.Invalid(err)
+	}
+	ctx = engines.Following(ctx)
 	if addrs := credential.OrLogin(os.Getenv("FARM_ADDR")); addrs != "" {
 		return o.Dial(ctx, strings.Split(addrs, ",")...)
 	}

@@ -61,7 +61,7 @@ type Task struct {
 	// Engine executes the code: "vm", farm's virtual machine, or "yaegi", an interpreter. Empty:
 	// the engine of the namespace, or "vm" if that is new or private. A namespace keeps the engine
 	// of its first cell, and a task with another one fails. "ssa" is another name for "vm", and
-	// the one that farm returns.
+	// the one that farm returns. With [Connect], FARM_ENGINE chooses for a new or private namespace.
 	Engine string
 	// Handler is the name of a compiled function of a worker, instead of Source. See Declare. Input
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.

@@ -8,6 +8,7 @@ import (
 	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
+	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
 )
@@ -20,6 +21,11 @@ func (r *MapRun) describe() *describe.Map {
 		Program: s.Program.cargo(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
 		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate,
+	}
+	// The tasks of a map are private, and Engine applies to its fold only in an empty namespace. So
+	// Engine can state the default, which the check of the code and earlier workers then use too.
+	if m.Spec.Engine == "" && conn.HasCell(m.Spec) {
+		m.Spec.Engine = r.c.conn.DefaultEngine
 	}
 	valuesOfMap.Copy(&m.Options, s)
 	if s.Supplied != nil {

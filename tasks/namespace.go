@@ -290,7 +290,7 @@ type NamespaceInfo struct {
 	Name             string
 	Version          uint64 // number of committed changes
 	Epoch            uint64 // number of times that the namespace was assigned to a worker
-	Engine           string // engine of its cells; empty in a list
+	Engine           string // engine of its cells; empty in the lists of farms before release 0.10
 	Worker           string // worker that has loaded it, or empty
 	Items            int    // number of stored items: variables, declarations, imports, and the engine if a task named one
 	Bytes            int64  // size of the items, in bytes

@@ -126,6 +126,9 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.stamps[t.Namespace]}}
 	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
 		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
+		if s.c.conn.DefaultEngine != "" {
+			t.Engine = "vm" // only the vm imports namespaces
+		}
 	}
 	q, err := t.request(true)
 	if err != nil {

@@ -257,12 +257,13 @@ func newRequest(a *runner.Attempt) *request {
 	if req.files == nil {
 		req.files = a.JobSpec.GetFiles()
 	}
+	req.defaultEngine = wk.DefaultEngine
 	switch {
 	case a.Assign.Fold:
 		req.fold, req.first = true, wk.First
 		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
 		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
-		req.engine = a.JobSpec.GetEngine()
+		req.engine, req.defaultEngine = a.JobSpec.GetEngine(), a.JobSpec.GetDefaultEngine()
 		// In a job without a function, only the fold decodes JSON.
 		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
 	case wk.IsMessage:
@@ -276,6 +277,7 @@ func newRequest(a *runner.Attempt) *request {
 		req.yieldAfter = batches.YieldAfter(a.Assign, wk)
 		if a.JobSpec != nil && req.source == "" {
 			req.source = a.JobSpec.Source
+			req.defaultEngine = a.JobSpec.DefaultEngine // a client that continues the job can have another one
 			if req.call == "" {
 				req.call = a.JobSpec.Call
 			}

@@ -13,6 +13,7 @@ import (
 	"farm/internal/base/text"
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
+	"farm/internal/work/engines"
 	"farm/namespace"
 	"farm/namespace/live"
 	"farm/worker/internal/outcome"
@@ -117,7 +118,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 			SubtaskBase: req.subtaskBase, RunAt: req.runAt},
 		Source:  req.source,
 		Call:    req.call,
-		Engine:  req.engine,
+		Engine:  e.engineFor(req),
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
 		Imports: req.imports, Omitted: e.omitted, Message: req.message, Fit: req.fit, YieldAfter: req.yieldAfter,
@@ -134,9 +135,6 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 			return failureResponse(ctx, req, err)
 		}
 		r.Source = e.missingSource(req, p)
-		if len(e.namespace.Items()) > 0 {
-			r.Engine = "" // the namespace already has one
-		}
 	}
 	e.loadedFold = ""
 	res, err := e.runAndWarn(ctx, r, req)
@@ -160,6 +158,15 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		return &response{retireChild: true, failure: outcome.TooManyResults(n, outcome.MaxLargeResults)}
 	}
 	return resp
+}
+
+// engineFor returns the engine that a request asks for, or "" if the namespace decides.
+func (e *liveEngine) engineFor(req *request) string {
+	items := len(e.namespace.Items())
+	if req.fold && items > 0 {
+		return "" // the namespace already has one
+	}
+	return engines.Choose(req.engine, req.defaultEngine, items)
 }
 
 // runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its namespace.
@@ -223,6 +230,9 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	for i := range res.Submissions {
 		x := &res.Submissions[i]
 		m, err := subtask.Request(x)
+		if req.defaultEngine != "" && engines.RunsCell(m) {
+			m.Work.DefaultEngine = req.defaultEngine
+		}
 		var b []byte
 		if err == nil {
 			if err = text.Check(m); err == nil {

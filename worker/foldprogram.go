@@ -87,7 +87,7 @@ func (e *liveEngine) analyse(req *request) (*foldProgram, error) {
 	if len(e.programs) >= maxPrograms {
 		clear(e.programs)
 	}
-	engine, err := namespace.ChooseEngine(e.namespace.Items(), req.engine)
+	engine, err := namespace.ChooseEngine(e.namespace.Items(), e.engineFor(req))
 	var u *cell.Unit
 	if err == nil {
 		u, err = req.imports.Compile(nil, engine, source)

@@ -129,16 +129,17 @@ type request struct {
 	inputs [][]byte
 	// For a fold or message: the inputs in farm's own encoding, if JSON cannot represent all of
 	// them, and their type.
-	encoded   [][]byte
-	inputType string
-	first     uint64 // position of the first input among all inputs of the job
-	message   bool   // the inputs are the arguments of one call
-	trial     bool   // see package batches; the child does not get it
-	forFold   bool   // the results will be inputs of a fold
-	fit       bool   // no map has fitted the inputs to the function
-	strict    bool   // refuse JSON with fields that a type does not have
-	fold      bool   // this is a fold: load the source only if the namespace does not contain it
-	engine    string // engine for the source and the call; a fold uses it only in an empty namespace
+	encoded       [][]byte
+	inputType     string
+	first         uint64 // position of the first input among all inputs of the job
+	message       bool   // the inputs are the arguments of one call
+	trial         bool   // see package batches; the child does not get it
+	forFold       bool   // the results will be inputs of a fold
+	fit           bool   // no map has fitted the inputs to the function
+	strict        bool   // refuse JSON with fields that a type does not have
+	fold          bool   // this is a fold: load the source only if the namespace does not contain it
+	engine        string // engine for the source and the call; a fold uses it only in an empty namespace
+	defaultEngine string // see api.Work.DefaultEngine
 
 	yieldAfter time.Duration // see package batches
 
@@ -199,7 +200,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendBool(b, req.fold), req.message)
 	b = wire.AppendString(b, req.set)
 	b = wire.AppendBytes(b, req.value)
-	b = wire.AppendString(b, req.engine)
+	b = wire.AppendString(wire.AppendString(b, req.engine), req.defaultEngine)
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendBool(b, req.fit)
 	b = wire.AppendInt(b, int64(req.yieldAfter))
@@ -231,7 +232,7 @@ func readRequest(body []byte) (*request, error) {
 	req.files = frame.ReadItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
 	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
-	req.engine = r.String()
+	req.engine, req.defaultEngine = r.String(), r.String()
 	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
 	req.yieldAfter = time.Duration(r.Int())
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()

@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/front/console"
 	"farm/internal/work/bug"
+	"farm/internal/work/engines"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"
@@ -166,6 +167,19 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 			cmd.Flags = append(cmd.Flags, timeoutFlag())
 		}
 		cmd.Action = refuseLateFlags(path, args, a.markReading(path, a.markSubjects(path, a.withTemplate(path, withTimeLimit(path, own, cmd.Action)))))
+		if path != "node" && path != "worker" { // they submit no work
+			cmd.Action = refuseWrongEngine(cmd.Action)
+		}
+	}
+}
+
+// refuseWrongEngine ends a command with a wrong FARM_ENGINE before it reads input or starts a farm.
+func refuseWrongEngine(next cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if _, err := engines.FromEnvironment(); err != nil {
+			return cmdline.UsageErrorf("%v", err)
+		}
+		return next(c)
 	}
 }
 

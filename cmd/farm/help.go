@@ -67,6 +67,9 @@ nodes and stops it at the end. The data is in the folder .farm. Commands that on
 never create a farm. After "farm login", commands outside a folder with a local farm use
 the farm of the login. FARM_TOKEN or FARM_TOKEN_FILE selects another token.
 
+FARM_ENGINE=yaegi runs new namespaces and private cells on yaegi instead of the vm.
+FARM_LOG_STORE=boltdb gives a new local farm the log store raft-boltdb instead of wal.
+
 The exit codes are:
 
 ` + "0\tdone\n" +

@@ -26,7 +26,7 @@ func TestVariables(t *testing.T) {
 	run("get", "c0", "x").check(t, 1, "", "farm: get x in c0: not found: namespace c0 has no variable x\n")
 	run("remove", "d", "used").check(t, 4, "", "farm: remove used in d: conflict: used is in use by f\n")
 	run("set", "d", "func", "1").check(t, 2, "", "farm: set func in d: invalid: func is not a name\n")
-	run("ns", "list").check(t, 0, "c0\t2\t0\t99\t0\t\t\nc1\t2\t0\t99\t0\t\t\nd\t2\t1\t99\t0\t\t\n", "")
+	run("ns", "list").check(t, 0, "c0\t2\t0\t99\t0\t\t\t\nc1\t2\t0\t99\t0\t\t\t\nd\t2\t1\t99\t0\t\t\t\n", "")
 	run("ns", "list", "--json", "d").check(t, 0, `{"name":"d","version":2,"epoch":0,"items":1,"bytes":99,"queue":0}`+"\n", "")
 	run("ns", "show", "d").check(t, 0, "import \"strings\"\nfunc f() {}\nx\tint\t9\t2\n", "farm: namespace d, version 2, 0 bytes, 0 tasks queued\n")
 	run("get", "--type", "d", "x").check(t, 0, "int\n", "")

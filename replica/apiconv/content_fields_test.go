@@ -16,6 +16,7 @@ import (
 // notCompared has the fields in which a request with an existing ID may differ, each with the reason.
 var notCompared = map[string]string{
 	"Work.engine":          "a namespace keeps its own engine, so this is an option",
+	"Work.default_engine":  "a script can run again with another FARM_ENGINE",
 	"Work.is_message":      "it only selects the form of the inputs",
 	"Work.encoded":         "it is another form of inputs, and counts only if these lack their JSON",
 	"Work.divisible":       "the oldest clients do not set it",
@@ -33,6 +34,7 @@ var notCompared = map[string]string{
 	"Work.file_attributes": "it depends on the workers at the time of the request",
 	"Work.folders":         "the job itself creates such folders",
 
+	"JobSpec.default_engine":  "as in Work; a map states it as its engine too, which gives the warning",
 	"JobSpec.parameters":      "they follow from the program",
 	"JobSpec.file_attributes": "a client takes it from the existing job",
 	"JobSpec.attached":        "the state has it apart from the body, see otherAttachments",

@@ -175,7 +175,11 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if err != nil {
 		return nil, err
 	}
-	task, err := Submit(s.Task)
+	asked := s.Task
+	if old != nil && !q.Replace {
+		asked = withEngineOf(old.Task, asked)
+	}
+	task, err := Submit(asked)
 	if err != nil {
 		return nil, err
 	}

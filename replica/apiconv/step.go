@@ -81,6 +81,9 @@ func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *scheduler.Open
 	if task.Job != "" || len(c.Group) == 0 || task.Namespace != c.Group[0] {
 		return nil, errors.New("the task of a step has no job, and names the first namespace of the group")
 	}
+	if x := s.StepInfo(c.ID, s.Token(by)); x != nil && x.Task != nil {
+		task = withEngineOf(x.Task, task)
+	}
 	if c.Task, err = Submit(task); err != nil {
 		return nil, err
 	}

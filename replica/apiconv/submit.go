@@ -24,7 +24,7 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if s.GetWork() == nil {
 		return nil, errNoWork
 	}
-	s = asDeployedCall(s)
+	s = withEngineNeed(asDeployedCall(s))
 	if err := checkKind(s); err != nil {
 		return nil, err
 	}

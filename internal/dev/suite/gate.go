@@ -29,7 +29,7 @@ var gateChoices = map[string]choice{
 		"TestServiceOnARealFarm", "TestToolsExplainAnObject", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestDevKillsNodes", "TestExamplesOfVerbs", "TestLoopsOnARealFarm", "TestStoreEveryOnARealFarm", "TestNodeNamesLimits",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestStepsOnARealFarm",
-		"TestScriptStartsAgain", "TestWayBackAfterACommand",
+		"TestEngineSetting", "TestScriptStartsAgain", "TestWayBackAfterACommand",
 		"TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerFindsFarmDev", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{
@@ -43,6 +43,7 @@ var gateChoices = map[string]choice{
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm",
+		"TestReadmeOnYaegiAndBoltDB",
 	}},
 	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":       {except: []string{"TestProduction"}},

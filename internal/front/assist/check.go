@@ -8,6 +8,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/nsimport"
 	"farm/internal/run/jobcode"
+	"farm/internal/work/engines"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -20,6 +21,12 @@ const MaxSource = 4 << 20
 // task would have.
 func Check(items map[string][]byte, engine, source string) error {
 	return checkError(namespace.CheckForEngine(items, engine, source))
+}
+
+// EngineIn returns the engine that a cell of this process requests in a namespace with some items:
+// the explicit engine, or the setting FARM_ENGINE if the namespace is empty.
+func EngineIn(items map[string][]byte, explicit string) string {
+	return engines.Choose(explicit, engines.Configured(), len(items))
 }
 
 // checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check itself has failed, so
@@ -62,7 +69,7 @@ func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source strin
 		}
 		own := stored[ns]
 		delete(stored, ns)
-		_, err := stored.Compile(own, engine, source)
+		_, err := stored.Compile(own, EngineIn(own, engine), source)
 		if bad := checkError(err); bad == nil || again {
 			return bad
 		}

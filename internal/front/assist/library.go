@@ -9,6 +9,7 @@ import (
 	"farm/engine/typeinfo"
 	"farm/engine/typeinfo/packages"
 	"farm/internal/nsimport"
+	"farm/internal/work/engines"
 	"farm/namespace"
 )
 
@@ -25,7 +26,7 @@ const alias = "p"
 
 // library returns the library for the engine of the namespace. The caller holds a.mu.
 func (a *Assistant) library() *library {
-	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), namespace.DefaultEngine)
+	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), engines.Configured(), namespace.DefaultEngine)
 	if a.libraries[engine] == nil {
 		a.libraries[engine] = newLibrary(namespace.Target(engine))
 	}

@@ -16,7 +16,7 @@ func (r *run) keepImports(failure error, code string) error {
 		return failure
 	}
 	items, unread := r.items(r.name)
-	refusal, ok := errors.AsType[*namespace.NotAllowedError](namespace.Check(items, code))
+	refusal, ok := errors.AsType[*namespace.NotAllowedError](namespace.CheckForEngine(items, assist.EngineIn(items, ""), code))
 	if unread != nil || !ok || refusal.OtherImports == "" {
 		return failure
 	}

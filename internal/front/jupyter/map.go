@@ -15,6 +15,7 @@ import (
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/front/console"
 	"farm/internal/work/awaited"
+	"farm/internal/work/engines"
 	"farm/internal/work/feature"
 	"farm/internal/work/wording"
 	"farm/namespace"
@@ -37,6 +38,14 @@ const (
 // errMapNeedsVM is the refusal of a namespace that the program of the job cannot import.
 var errMapNeedsVM = errors.New("%map needs the engine vm, but this namespace uses yaegi: " +
 	"use %scatter, %%px and %gather, or continue in a new namespace with %ns NAME")
+
+// mapNeedsVM returns errMapNeedsVM. It adds a step to the advice if a new namespace would use yaegi too.
+func mapNeedsVM() error {
+	if engines.Configured() == "" {
+		return errMapNeedsVM
+	}
+	return fmt.Errorf("%w, in a kernel without %s", errMapNeedsVM, engines.Variable)
+}
 
 // mapping describes one %map.
 type mapping struct {
@@ -74,7 +83,7 @@ func (r *run) mapList(s step) error {
 		return err
 	}
 	if engine, _ := namespace.EngineOf(m.scope.items); engine == namespace.EngineYaegi && len(m.inputs) > 0 {
-		return errors.Join(errMapNeedsVM, r.forgetMap(m.result, ""))
+		return errors.Join(mapNeedsVM(), r.forgetMap(m.result, ""))
 	}
 	if len(m.inputs) == 0 {
 		r.out.progressBar().finish(0)
@@ -191,6 +200,9 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	batch := min(max(len(m.inputs)/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
 	spec := tasks.Map{ID: memo.Job, Source: m.program(memo), Call: mapCall, Chunk: batch, Timeout: r.timeout,
 		FoldNamespace: memo.results(), FoldCall: mapFold, FoldAnyOrder: true}
+	if engines.Configured() != "" {
+		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
+	}
 	if feature.JobRules.In(uint64(status.Level)) {
 		spec.StopAfter = 1
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"farm/internal/front/assist"
 	"farm/internal/front/console"
 	"farm/internal/front/usage"
 	"farm/namespace"
@@ -43,7 +44,7 @@ func (r *run) scopeAfter(name, cell string) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	unit, err := namespace.Imports{}.Compile(items, "", cell)
+	unit, err := namespace.Imports{}.Compile(items, assist.EngineIn(items, ""), cell)
 	if err != nil {
 		return nil, err
 	}

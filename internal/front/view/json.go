@@ -177,7 +177,7 @@ type NamespaceJSON struct {
 	Version      uint64            `json:"version" about:"number of committed changes"`
 	Epoch        uint64            `json:"epoch" about:"number of its placements on workers"`
 	Worker       string            `json:"worker,omitempty" about:"worker that holds it"`
-	Engine       string            `json:"engine,omitempty" about:"engine of its cells: ssa, which is vm, or yaegi; only in ns show"`
+	Engine       string            `json:"engine,omitempty" about:"engine of its cells: ssa, which is vm, or yaegi"`
 	Items        int               `json:"items" about:"number of variables, declarations and imports, and the entry for the engine"`
 	Bytes        int64             `json:"bytes" about:"encoded size of all items"`
 	Queue        int               `json:"queue" about:"number of unfinished tasks"`

@@ -85,6 +85,7 @@ const (
 	KeptFailures   // a job keeps the records of its removed failures
 
 	RestartedScripts // an interrupted step runs again, and a loop can skip a failed message
+	DefaultEngine    // a request can name the engine for an empty namespace
 
 	count
 )
@@ -172,6 +173,7 @@ var table = [count]struct {
 	KeptFailures:   {level: 10},
 
 	RestartedScripts: {level: 10},
+	DefaultEngine:    {10, "FARM_ENGINE=yaegi needs", "unset it and use --engine (Engine)"},
 }
 
 // Level returns the first feature level that has the feature.

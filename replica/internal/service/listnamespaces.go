@@ -5,6 +5,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/group"
+	"farm/namespace"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )
@@ -94,7 +95,21 @@ func (l *listing) add(s *scheduler.State, n *scheduler.NamespaceRecord) bool {
 		l.list.More = true
 		return false
 	default:
-		l.list.Namespaces = append(l.list.Namespaces, namespaceView(s, n))
+		v := namespaceView(s, n)
+		v.Engine = listedEngine(s, n.Name)
+		l.list.Namespaces = append(l.list.Namespaces, v)
 	}
 	return true
+}
+
+// listedEngine returns the engine of a namespace, or "" if this node does not know that engine.
+func listedEngine(s *scheduler.State, name string) string {
+	items := namespace.Items{}
+	if it, _, named := s.Stored(name, namespace.EngineItem); named {
+		items[it.Key] = it.Value
+	} else if key := s.FirstKey(name); key != "" { // any code decides, and code sorts before variables
+		items[key] = nil
+	}
+	engine, _ := namespace.EngineOf(items) // one damaged namespace must not hide the list
+	return engine
 }

@@ -46,6 +46,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		now.busy = isBusy(s, x.q.Namespace)
+		now.empty = isEmpty(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
 			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
@@ -126,6 +127,7 @@ type content struct {
 	items   namespace.Items
 	version uint64
 	busy    bool            // earlier tasks can change the items before a set has its turn
+	empty   bool            // the namespace has no items, not even other variables
 	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
 
 	uploaded transfer.Known // chunks of the new value, if it is large
@@ -136,6 +138,9 @@ type content struct {
 func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
 	given := values.GivenBy(x.q, text, func(notice string) { x.notice = notice })
 	given.HasVariable, given.Variables = x.hasVariable, x.variables
+	if now.empty { // delta.At below ensures that the namespace is still empty when the set applies
+		given.Engine = x.q.DefaultEngine
+	}
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
 	if errors.Is(err, namespace.ErrReadsItself) {
@@ -166,6 +171,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	}
 	if !d.Empty() {
 		now.version++
+		now.empty = false
 		d.Apply(now.items)
 	}
 	return x.n.patchTask(x.q.Namespace, &delta, now.uploaded)
@@ -248,6 +254,12 @@ func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) 
 func isBusy(s *scheduler.State, name string) bool {
 	ns := s.Namespace(name)
 	return ns != nil && ns.Queue() > 0
+}
+
+// isEmpty reports whether a namespace has no items.
+func isEmpty(s *scheduler.State, name string) bool {
+	ns := s.Namespace(name)
+	return ns == nil || ns.Items == 0
 }
 
 func versionOf(s *scheduler.State, ns string) uint64 {

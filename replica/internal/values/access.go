@@ -172,7 +172,11 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	}
 	after := before.Clone()
 	for _, q := range sets {
-		d, err := GivenBy(q, q.Json, warn).Set(after, q.Key)
+		given := GivenBy(q, q.Json, warn)
+		if len(after) == 0 {
+			given.Engine = q.DefaultEngine
+		}
+		d, err := given.Set(after, q.Key)
 		if headroom.IsRefusal(err) {
 			return err
 		}

@@ -128,7 +128,10 @@ func firstError(failed []error, calls int) error {
 // Start queues a call. A goroutine of the connection calls done once with the result; done must not
 // block. Start itself waits only while the pending calls have reached maxPending.
 func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*Call, error) {
-	if err := c.CheckLevel(ctx, cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask(), msg.GetOpenStep().GetTask())); err != nil {
+	if err := c.CheckLevel(ctx, submissionIn(msg)); err != nil {
+		return nil, err
+	}
+	if err := c.addDefaultEngine(ctx, msg); err != nil {
 		return nil, err
 	}
 	size := proto.Size(msg)
@@ -156,6 +159,11 @@ func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*a
 	c.addCall(cl)
 	c.mu.Unlock()
 	return cl, nil
+}
+
+// submissionIn returns the task of a call that submits a task, a schedule or a step, or nil.
+func submissionIn(msg *api.Call) *api.Submit {
+	return cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask(), msg.GetOpenStep().GetTask())
 }
 
 // RoomRound is how long a node may keep a submission that waits for room, until the client repeats

@@ -82,6 +82,9 @@ const (
 // answer. It has four goroutines: run opens one stream after the other, write and read serve the
 // current stream, and checkTimeouts enforces the timeouts of all calls.
 type Conn struct {
+	// DefaultEngine is the engine of new work, or "". Set it before the first call. See package engines.
+	DefaultEngine string
+
 	timeout       time.Duration
 	dialer        *Dialer
 	localFolder   func() string   // see credential.LocalFolder

@@ -19,6 +19,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/front/console"
 	"farm/internal/resources/offer"
+	"farm/internal/work/engines"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -164,8 +165,12 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
+	args, err := LogStoreArgs(f.io, dir)
+	if err != nil {
+		return nil, err
+	}
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}),
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, Args: args, NodeArgs: OfferOnce(offer.Offer{}),
 		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs, OnExit: f.tellOfFirstExit()})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
@@ -210,7 +215,7 @@ func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, e
 func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
 	first, cancel := hosts.WithTimeout(ctx, DialTimeout)
 	defer cancel()
-	client, err := o.Dial(first, addrs...)
+	client, err := o.Dial(engines.Following(first), addrs...)
 	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
 		return nil, context.Cause(ctx)
 	}

@@ -64,7 +64,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
 			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: connect.LocalDir, Destination: &o.dir},
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the nodes share the CPUs)", Destination: &o.slots},
-			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
+			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal). FARM_LOG_STORE changes that default", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
 			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this machine, and leave them to workers", Destination: &o.noWork},
 			cmdline.DurationFlag("kill-every", "kill and restart a node every `DURATION`, from 1s to 1h, the leader and a follower in turn; see docs/faults.md", &o.killEvery),
@@ -127,6 +127,12 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	}
 	if o.logStore != "" {
 		opt.Args = append(opt.Args, "--log-store", o.logStore)
+	} else {
+		args, err := connect.LogStoreArgs(a.io, o.dir)
+		if err != nil {
+			return err
+		}
+		opt.Args = append(opt.Args, args...)
 	}
 	c, err := localfarm.Start(ctx, opt)
 	if err != nil {

@@ -59,7 +59,7 @@ func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED")
+	t := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED", "ENGINE")
 	for _, n := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Namespace(n)); err != nil {
@@ -67,7 +67,7 @@ func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern
 			}
 			continue
 		}
-		t.Row(n.Name, n.Version, n.Items, n.Bytes, n.Queue, n.Worker, a.io.TimeText(n.Changed))
+		t.Row(n.Name, n.Version, n.Items, n.Bytes, n.Queue, n.Worker, a.io.TimeText(n.Changed), namespace.EngineText(n.Engine))
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()

@@ -89,7 +89,7 @@ func (s Source) check(items map[string][]byte) error {
 
 // EngineFlag returns the flag that selects the engine of a cell.
 func EngineFlag(to *string) cli.Flag {
-	return &cli.GenericFlag{Name: "engine", Usage: "run the code with `ENGINE`, vm or yaegi. A namespace keeps the engine of its first cell (default for new ones: vm)", Value: EngineSetter(to)}
+	return &cli.GenericFlag{Name: "engine", Usage: "run the code with `ENGINE`, vm or yaegi. A namespace keeps the engine of its first cell (default for new ones: vm). FARM_ENGINE changes that default", Value: EngineSetter(to)}
 }
 
 // EngineSetter stores the name that the API uses for an engine.
@@ -118,7 +118,11 @@ func (s Source) CheckIn(ctx context.Context, conn *connect.Connection, ns string
 // CheckProgram checks the cell of a job before anything is submitted. It must declare the functions call and fold, unless their
 // names are empty. The error is the refusal in the words of the command.
 func (s Source) CheckProgram(call, fold string) (jobcode.Report, error) {
-	report := jobcode.Check(&api.CheckCode{Source: s.Text, Engine: s.Engine, Call: call, FoldCall: fold})
+	q := &api.CheckCode{Source: s.Text, Engine: s.Engine, Call: call, FoldCall: fold}
+	if call != "" { // the calls are private tasks, whereas a fold can have an existing namespace
+		q.Engine = assist.EngineIn(nil, s.Engine)
+	}
+	report := jobcode.Check(q)
 	return report, s.Refusal(report.Refusal)
 }
 

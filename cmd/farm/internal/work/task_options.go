@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/front/assist"
 	"farm/internal/front/console"
 	"farm/internal/front/datafile"
 	"farm/internal/run/program/gobuild"
@@ -255,7 +256,8 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 	}
 	src.Engine, t.Source = t.Engine, src.Text
 	if t.Namespace == "" {
-		err = TaskEnd(streams, src, nil, src.check(nil), "")
+		refusal := assist.Check(nil, assist.EngineIn(nil, src.Engine), src.Text)
+		err = TaskEnd(streams, src, nil, refusal, "")
 	}
 	return src, err
 }

@@ -1,0 +1,38 @@
+package apiconv
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/work/engines"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
+	"farm/scheduler"
+)
+
+// withEngineNeed keeps a submission with a default engine away from earlier workers, which would
+// ignore that engine and use the vm.
+func withEngineNeed(s *api.Submit) *api.Submit {
+	if s.Work.DefaultEngine == "" {
+		return s
+	}
+	needy := proto.CloneOf(s)
+	needy.Needs = kinds.WithLevel(s.Needs, feature.DefaultEngine.Level())
+	return needy
+}
+
+// withEngineOf returns a repeated submission with the default engine of the existing task of its
+// loop or schedule. The scheduler compares the bytes of the two tasks, so it would otherwise refuse
+// a script that runs again with another FARM_ENGINE.
+func withEngineOf(existing *scheduler.Submit, s *api.Submit) *api.Submit {
+	var work api.Work
+	if !engines.RunsCell(s) || proto.Unmarshal(existing.Body, &work) != nil {
+		return s // the scheduler reports that the tasks differ
+	}
+	if s.Work.DefaultEngine == work.DefaultEngine {
+		return s
+	}
+	repeated := proto.CloneOf(s)
+	repeated.Work.DefaultEngine = work.DefaultEngine
+	return repeated
+}

@@ -1,0 +1,52 @@
+package conn
+
+import (
+	"context"
+
+	"farm/api"
+	"farm/internal/work/engines"
+	"farm/internal/work/feature"
+)
+
+// addDefaultEngine puts the client's default engine into each part of a call that can create a
+// namespace or run a cell. It refuses such a call if the farm would ignore that engine.
+func (c *Conn) addDefaultEngine(ctx context.Context, msg *api.Call) error {
+	if c.DefaultEngine == "" {
+		return nil
+	}
+	fields := defaultEngineFields(msg)
+	if len(fields) == 0 {
+		return nil
+	}
+	if err := c.Require(ctx, feature.DefaultEngine); err != nil {
+		return err
+	}
+	for _, field := range fields {
+		if *field == "" { // the connection can still be reading a repeated call
+			*field = c.DefaultEngine
+		}
+	}
+	return nil
+}
+
+// defaultEngineFields returns the fields of a call that take the default engine.
+func defaultEngineFields(msg *api.Call) (fields []*string) {
+	if s := submissionIn(msg); engines.RunsCell(s) {
+		fields = append(fields, &s.Work.DefaultEngine)
+	}
+	if spec := msg.GetOpenJob().GetSpec(); HasCell(spec) {
+		fields = append(fields, &spec.DefaultEngine)
+	}
+	if set := msg.GetSet(); set != nil {
+		fields = append(fields, &set.DefaultEngine)
+	}
+	for _, set := range msg.GetCommit().GetAccess().GetSets() {
+		if !set.Drop {
+			fields = append(fields, &set.DefaultEngine)
+		}
+	}
+	return fields
+}
+
+// HasCell reports whether an engine runs the function or the fold of a job. spec can be nil.
+func HasCell(spec *api.JobSpec) bool { return spec.GetSource() != "" || spec.GetFoldCall() != "" }
