@@ -26,6 +26,9 @@ const batchBytes = 1 << 20
 
 // BatchLength returns the number of messages that fit into a batch of about batchBytes.
 func BatchLength[M proto.Message](list []M) int {
+	if len(list) == 1 { // it travels whatever its size, and measuring a message costs as much as encoding it
+		return 1
+	}
 	size := 0
 	for i, m := range list {
 		size += proto.Size(m)
