@@ -95,6 +95,14 @@ func checkEngineOfJobs(plain, yaegi user) {
 	}
 	yaegi.want(0, "", "map", "--call", "Double", "--fold", "c2:Add", "--continue", "--grid", "N=1", "job.go")
 	plain.wantEngines("c*", "c0=ssa c1=yaegi c2=yaegi")
+
+	// A fold gets its new code even if the namespace has another engine than the job.
+	changed := strings.Replace(engineJob, "total += n", "total += 100 * n", 1)
+	if err := os.WriteFile(filepath.Join(plain.dir, "changed.go"), []byte(changed), 0o600); err != nil {
+		plain.t.Fatal(err)
+	}
+	yaegi.want(0, "", "map", "--call", "Double", "--fold", "c0:Add", "--continue", "--grid", "N=1", "changed.go")
+	plain.want(0, "212", "get", "c0", "total")
 }
 
 // checkEngineOfRepeatedWork repeats each command with the other setting.
@@ -147,7 +155,13 @@ func TestLocalFarmKeepsItsLogStore(t *testing.T) {
 // A Go value with a declared type gives its namespace code, and with it an engine.
 func TestConnectFollowsEngineSetting(t *testing.T) {
 	type Point struct{ X int }
-	admin, addr := startSecuredNode(t)
+	needSandbox(t)
+	admin, addr := startSecuredNode(t, "--allow", "programs")
+	ring, err := filepath.Abs("testdata/ring")
+	if err != nil {
+		t.Fatal(err)
+	}
+	admin.want(0, "", "deploy", "--ns", "object-*=Ring", ring)
 	t.Setenv("FARM_ADDR", addr)
 	t.Setenv("FARM_TOKEN", admin.want(0, "", "token", "create", "--role", "run"))
 	t.Setenv("FARM_ENGINE", "other")
@@ -178,4 +192,18 @@ func TestConnectFollowsEngineSetting(t *testing.T) {
 	reader := newUser(t, "FARM_ADDR="+addr) // it inherits the token
 	reader.wantEngines("*", "a=ssa b=yaegi c=yaegi")
 	reader.want(0, "a: 3\nb: 2\nc: 4", "exec", "a,b,c", "p.X")
+
+	checkSetsInObjects(t, following)
+	reader.wantEngines("object-*", "object-1=ssa object-2=ssa")
+}
+
+// checkSetsInObjects creates two objects of a deployment, whose fields must not depend on yaegi.
+func checkSetsInObjects(t *testing.T, c *tasks.Client) {
+	sum := tasks.DeclareVar[int]("Sum")
+	err := errors.Join(
+		sum.Set(t.Context(), c.Namespace("object-1"), 1),
+		c.Update(t.Context(), func(tx *tasks.Tx) error { return sum.Set(t.Context(), tx.Namespace("object-2"), 2) }))
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -4,6 +4,9 @@
 // moment. So each request carries the setting as its default engine, beside an explicit engine.
 // The default engine applies only if the namespace is empty when the request takes effect: the
 // worker decides that for a cell, and the leader for a set.
+//
+// A set gives no engine to an object of a deployment. yaegi refuses some types, such as
+// "type Tree map[string]Tree", so all methods of an object with such a field would fail for ever.
 package engines
 
 import (

@@ -46,7 +46,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
 		now.busy = isBusy(s, x.q.Namespace)
-		now.empty = isEmpty(s, x.q.Namespace)
+		now.takesEngine = takesEngine(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
 			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
@@ -127,10 +127,10 @@ type content struct {
 	items   namespace.Items
 	version uint64
 	busy    bool            // earlier tasks can change the items before a set has its turn
-	empty   bool            // the namespace has no items, not even other variables
 	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
 
-	uploaded transfer.Known // chunks of the new value, if it is large
+	uploaded    transfer.Known // chunks of the new value, if it is large
+	takesEngine bool           // the default engine of a set applies
 }
 
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
@@ -138,7 +138,7 @@ type content struct {
 func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
 	given := values.GivenBy(x.q, text, func(notice string) { x.notice = notice })
 	given.HasVariable, given.Variables = x.hasVariable, x.variables
-	if now.empty { // delta.At below ensures that the namespace is still empty when the set applies
+	if now.takesEngine { // delta.At below ensures that the namespace is still empty when the set applies
 		given.Engine = x.q.DefaultEngine
 	}
 	x.notice = ""
@@ -171,7 +171,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	}
 	if !d.Empty() {
 		now.version++
-		now.empty = false
+		now.takesEngine = false
 		d.Apply(now.items)
 	}
 	return x.n.patchTask(x.q.Namespace, &delta, now.uploaded)
@@ -256,10 +256,11 @@ func isBusy(s *scheduler.State, name string) bool {
 	return ns != nil && ns.Queue() > 0
 }
 
-// isEmpty reports whether a namespace has no items.
-func isEmpty(s *scheduler.State, name string) bool {
+// takesEngine reports whether a set gives its default engine to a namespace. See package engines.
+func takesEngine(s *scheduler.State, name string) bool {
 	ns := s.Namespace(name)
-	return ns == nil || ns.Items == 0
+	isEmpty := ns == nil || ns.Items == 0
+	return isEmpty && s.DeploymentOf(name) == nil
 }
 
 func versionOf(s *scheduler.State, ns string) uint64 {

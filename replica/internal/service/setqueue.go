@@ -73,7 +73,7 @@ func (n *Service) setTogether(ns string, list []*change) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, ns)
 		now.busy = isBusy(s, ns)
-		now.empty = isEmpty(s, ns)
+		now.takesEngine = takesEngine(s, ns)
 		needed := declarations(s, ns)
 		large := needed.ChunkedBytes() > 0
 		for _, x := range list {

@@ -141,11 +141,13 @@ func tokenAdvice(t *scheduler.Token, name string) string {
 // planWrite fills w with the items that the sets change, and adds their bytes to size.
 func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int, warn func(string)) error {
 	var list ItemList
-	if !w.Drop {
-		n.store.FSM.View(func(s *scheduler.State) {
+	var isDeployed bool
+	n.store.FSM.View(func(s *scheduler.State) {
+		isDeployed = s.DeploymentOf(w.Namespace) != nil
+		if !w.Drop {
 			s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
-		})
-	}
+		}
+	})
 	assigned := map[string]bool{}
 	for _, q := range sets {
 		assigned["v/"+q.Key] = true
@@ -173,7 +175,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	after := before.Clone()
 	for _, q := range sets {
 		given := GivenBy(q, q.Json, warn)
-		if len(after) == 0 {
+		if len(after) == 0 && !isDeployed { // see package engines
 			given.Engine = q.DefaultEngine
 		}
 		d, err := given.Set(after, q.Key)
