@@ -32,14 +32,19 @@ func (f *funcCompiler) addUses(u *variableUses, address ssa.Value) {
 			f.addUses(u, x)
 		case *ssa.IndexAddr:
 			_, isConst := x.Index.(*ssa.Const)
-			elem, isBasic := deref(x.Type()).Underlying().(*types.Basic)
-			isWord := isBasic && isRealNumber(elem) && basicScalar(elem) == scalar64
-			u.needMemory = u.needMemory || (!isConst && !isWord)
+			fitsRegisters := isConst || isWord(deref(x.Type()))
+			u.needMemory = u.needMemory || !fitsRegisters
 			f.addUses(u, x)
 		default:
 			u.escapes = true
 		}
 	}
+}
+
+// isWord reports whether t is an integer or floating-point type of 64 bits.
+func isWord(t types.Type) bool {
+	b, ok := t.Underlying().(*types.Basic)
+	return ok && isRealNumber(b) && basicScalar(b) == scalar64
 }
 
 func (f *funcCompiler) usesOf(x *ssa.Alloc) (u variableUses) {
@@ -74,7 +79,8 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	}
 	u := f.usesOf(x)
 	staysInMemory := u.needMemory || sizes.Sizeof(t) > maxLocalRegisters*8
-	if u.escapes || !staysInMemory || len(u.stores) != 1 || u.stores[0].Addr != x {
+	isSetOnce := len(u.stores) == 1 && u.stores[0].Addr == x
+	if u.escapes || !staysInMemory || !isSetOnce {
 		return nil
 	}
 	// A recovered panic returns the variable of a result, perhaps before the store has given it a box.
@@ -122,11 +128,13 @@ func (f *funcCompiler) returnsVariable(x *ssa.UnOp, rest []ssa.Instruction) bool
 // lendsVariable reports whether x loads an argument for a call that can read the original instead.
 func (f *funcCompiler) lendsVariable(x *ssa.UnOp, rest []ssa.Instruction) bool {
 	call, ok := afterReads(rest).(*ssa.Call)
-	if !ok || len(*x.Referrers()) != 1 || (*x.Referrers())[0] != call {
+	onlyCallUsesIt := ok && slices.Equal(*x.Referrers(), []ssa.Instruction{call})
+	if !onlyCallUsesIt {
 		return false
 	}
 	fn, ok := call.Call.Value.(*ssa.Function)
-	if !ok || fn.Blocks == nil || countInstrs(fn) > maxOptimizedInstrs || !changesOnlyLocals(fn) {
+	hasShortSource := ok && fn.Blocks != nil && countInstrs(fn) <= maxOptimizedInstrs
+	if !hasShortSource || !changesOnlyLocals(fn) {
 		return false
 	}
 	return !f.keepsBox(fn.Params[slices.Index(call.Call.Args, ssa.Value(x))])

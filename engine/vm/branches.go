@@ -118,7 +118,8 @@ func (f *funcCompiler) alwaysHolds(cond ssa.Value) bool {
 	}
 	x, knowsX := f.smallConst(c.X)
 	y, knowsY := f.smallConst(c.Y)
-	return knowsX && knowsY && x == 0 && y > 0
+	startsAtZero, hasRounds := knowsX && x == 0, knowsY && y > 0
+	return startsAtZero && hasRounds
 }
 
 // continueWith emits a jump to a block, unless it is the next one.

@@ -248,11 +248,14 @@ func (o *optimizer) fuseElementProducts() {
 func (o *optimizer) fuseCapturedFlags() {
 	for at := 1; at < len(o.nodes); at++ {
 		first, second := o.nodes[at-1], o.nodes[at]
+		storesConstant := first.op == opConstInt32 && second.op == opStore64
+		jumpsUnlessZero := second.op == opIfNeK && second.c == 0
+		testsLoad := first.op == opLoad64 && jumpsUnlessZero
 		var both instr
 		switch {
-		case first.op == opConstInt32 && second.op == opStore64 && isCaptured(second.variable):
+		case storesConstant && isCaptured(second.variable):
 			both = instr{op: opStoreCaptured, a: second.a, b: first.b}
-		case first.op == opLoad64 && second.op == opIfNeK && second.c == 0 && isCaptured(first.variable):
+		case testsLoad && isCaptured(first.variable):
 			both = instr{op: opIfCaptured, b: first.b}
 		default:
 			continue

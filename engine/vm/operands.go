@@ -17,18 +17,27 @@ const (
 )
 
 // opInfo describes an operation for the optimiser. operands has one letter for each of a, b, c, d,
-// e and x. The operation reads the operands with small letters, and then writes the others:
-//
-//	n N  a number register            p P  a pointer register
-//	s S  two number registers         i I  two pointer registers
-//	r    K d number registers         R    the same, but the operation writes only one of them
-//	-    no register
-//
-// An operation without letters is opaque: the optimiser takes its registers from opaqueUses.
+// e and x. The operation reads the operands with small letters, and then writes the others. An
+// operation without letters is opaque: the optimiser takes its registers from opaqueUses.
 type opInfo struct {
 	operands string
 	class    opClass
 }
+
+// The letters in opInfo.operands.
+const (
+	noRegister    = '-'
+	readsNum      = 'n'
+	writesNum     = 'N'
+	readsPtr      = 'p'
+	writesPtr     = 'P'
+	readsTwoNums  = 's' // the length and the capacity of a slice
+	writesTwoNums = 'S'
+	readsTwoPtrs  = 'i' // an interface value
+	writesTwoPtrs = 'I'
+	readsArray    = 'r' // K d number registers
+	writesElement = 'R' // one of K d number registers
+)
 
 var opInfos = func() (infos [opCount]opInfo) {
 	add := func(class opClass, operands string, ops ...op) {
@@ -149,7 +158,7 @@ const (
 func (i *instr) reg(k int) reg {
 	offset := [...]int32{i.a, i.b, i.c, i.d, i.e, int32(i.x) * 8}[k]
 	switch opInfos[i.op].operands[k] {
-	case 'p', 'P', 'i', 'I':
+	case readsPtr, writesPtr, readsTwoPtrs, writesTwoPtrs:
 		return ptrReg(offset)
 	}
 	return numReg(offset)
@@ -169,18 +178,18 @@ func (i *instr) registers() (reads, writes []reg) {
 	for k, letter := range opInfos[i.op].operands {
 		r := i.reg(k)
 		switch letter {
-		case 'n', 'p':
+		case readsNum, readsPtr:
 			reads = append(reads, r)
-		case 'N', 'P':
+		case writesNum, writesPtr:
 			writes = append(writes, r)
-		case 's', 'i':
+		case readsTwoNums, readsTwoPtrs:
 			reads = append(reads, r, r.plus(1))
-		case 'S', 'I':
+		case writesTwoNums, writesTwoPtrs:
 			writes = append(writes, r, r.plus(1))
-		case 'r', 'R':
+		case readsArray, writesElement:
 			for n := range i.d {
 				reads = append(reads, r.plus(n))
-				if letter == 'R' {
+				if letter == writesElement {
 					writes = append(writes, r.plus(n))
 				}
 			}

@@ -77,7 +77,7 @@ func (known available) writer(r reg) *node {
 func (known available) withSources(i instr) instr {
 	operands := opInfos[i.op].operands
 	for k, letter := range operands {
-		if letter != 'n' && letter != 'p' {
+		if letter != readsNum && letter != readsPtr {
 			continue
 		}
 		w := known.writer(i.reg(k))
@@ -85,8 +85,9 @@ func (known available) withSources(i instr) instr {
 			continue
 		}
 		// A jump such as opAddKIfLt reads its limit after it has written its sum.
-		isLimit := k == operandD && operands[operandB] == 'N'
-		if !isLimit || (w.a != i.b && w.b != i.b) {
+		isLimit := k == operandD && operands[operandB] == writesNum
+		movesSum := w.a == i.b || w.b == i.b
+		if !isLimit || !movesSum {
 			i.setReg(k, w.reads[0])
 		}
 	}
@@ -132,7 +133,8 @@ func (o *optimizer) reuse(known available, n *node) []*node {
 
 func withoutResult(i instr) instr {
 	for k, letter := range opInfos[i.op].operands {
-		if letter == 'N' || letter == 'P' || letter == 'S' {
+		switch letter {
+		case writesNum, writesPtr, writesTwoNums:
 			i.setReg(k, 0)
 		}
 	}
