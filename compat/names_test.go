@@ -63,7 +63,8 @@ var needed = map[string][]string{
 	"nodes derive the cautions of a task when it is read":         {"scheduler.State.Cautions", "replica/apiconv.Cautions"},
 	"the vm calls native code without reflection, and only package rtype may be unsafe": {
 		"engine/vm/rtype.Operand", "engine/vm/rtype.Signature", "engine/vm/rtype.NewSignature",
-		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker", "engine/vm/rtype.IsUsualFunc",
+		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker",
+		"engine/vm/rtype.IsWordFunc", "engine/vm/rtype.IsReflectFunc", "engine/vm/rtype.Element", "engine/vm/rtype.Neighbor",
 	},
 	"the process of a worker keeps the rounds of a loop without encoding them": {
 		"namespace/live.Loaded.RunKeeping", "namespace/live.Loaded.EncodeDraft", "namespace/live.Loaded.HasDraft", "namespace/live.ErrDraft",

@@ -14,11 +14,12 @@ import (
 // operand a.
 type instr struct {
 	op            op
+	entry         op // selects the case of the interpreter: op, or a chain; see chains.go
 	x             uint16
 	a, b, c, d, e int32
 }
 
-type op uint16
+type op uint8
 
 // The operations. In their comments, "P a" is the pointer register at operand a, "N a" is the
 // number register at operand a, and "K a" is operand a itself, as an immediate number. Suffixes of
@@ -290,6 +291,7 @@ type funcCode struct {
 	numerics    []numericFunc
 	goFuncs     []func(t *thread, pregs, nregs rtype.Pointer)
 	funcValue   atomic.Pointer[rtype.Func] // the function as a value, once the program has used it as one
+	asCallback  atomic.Pointer[callback]   // nil until native code has called such a value
 }
 
 // nativeFunc executes a native function on registers of the VM. The arguments begin at pregs and

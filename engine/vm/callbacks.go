@@ -23,7 +23,8 @@ type callback struct {
 	argSize         regs   // registers of the parameters, without the receiver
 	passedSize      regs   // the same, with the receiver or its address
 	resultSize      regs
-	need            regs // registers that must exist before the call
+	resultTypes     []reflect.Type // for withValues
+	need            regs           // registers that must exist before the call
 }
 
 func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape, indirect bool) *callback {
@@ -42,23 +43,26 @@ func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape,
 	return b
 }
 
-// closureBody executes the function values of one VM function when native code calls them.
-type closureBody struct {
-	code        *funcCode
-	resultTypes []reflect.Type
-	known       atomic.Pointer[callback]
-}
+// closureBody executes the function values of one VM function when native code calls them. It is
+// the code itself, which saves the interpreter a load in each call of a function value.
+type closureBody funcCode
+
+func (b *closureBody) code() *funcCode { return (*funcCode)(b) }
 
 func (b *closureBody) callback() *callback {
-	if b.known.Load() == nil {
-		b.known.Store(b.code.machine.newCallback(b.code, b.code.fn.Signature, nil, false))
+	if b.asCallback.Load() == nil {
+		x := b.machine.newCallback(b.code(), b.fn.Signature, nil, false)
+		for v := range b.fn.Signature.Results().Variables() {
+			x.resultTypes = append(x.resultTypes, b.machine.reflectOf(v.Type()))
+		}
+		b.asCallback.Store(x)
 	}
-	return b.known.Load()
+	return b.asCallback.Load()
 }
 
 // CallFromGo implements rtype.Caller.
 func (b *closureBody) CallFromGo(f *rtype.Func, in []reflect.Value) []reflect.Value {
-	return b.callback().withValues(f, in, b.resultTypes)
+	return b.callback().withValues(f, in)
 }
 
 // CallWithWords implements rtype.WordCaller.
@@ -77,14 +81,16 @@ type methodBody struct {
 func (b *methodBody) callback() *callback {
 	if m := b.machine; b.known.Load() == nil {
 		code, sig := m.codeOf(m.prog.MethodValue(b.method)), b.method.Obj().(*types.Func).Signature()
-		b.known.Store(m.newCallback(code, sig, m.typeOf(b.recvType).shape, b.indirect))
+		x := m.newCallback(code, sig, m.typeOf(b.recvType).shape, b.indirect)
+		x.resultTypes = b.resultTypes
+		b.known.Store(x)
 	}
 	return b.known.Load()
 }
 
 // CallFromGo implements rtype.Caller.
 func (b *methodBody) CallFromGo(_ *rtype.Func, in []reflect.Value) []reflect.Value {
-	return b.callback().withValues(nil, in, b.resultTypes)
+	return b.callback().withValues(nil, in)
 }
 
 // CallWithWords implements rtype.WordCaller.
@@ -93,12 +99,8 @@ func (b *methodBody) CallWithWords(_ *rtype.Func, w *rtype.Words) { b.callback()
 // withWords calls the function with the arguments in w, and replaces them by the results.
 func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
 	t := b.newThread()
-	for i := range b.passedSize.ptr {
-		t.ptrs[i] = w.Ptrs[i]
-	}
-	for i := range b.passedSize.num {
-		t.nums[i] = w.Nums[i]
-	}
+	copyFew(t.ptrs, w.Ptrs[:b.passedSize.ptr])
+	copyFew(t.nums, w.Nums[:b.passedSize.num])
 	if b.indirect {
 		pregs, nregs := t.registersAt(int(b.argSize.ptr), int(b.argSize.num))
 		b.recv.load(pregs, nregs, t.ptrs[b.argSize.ptr])
@@ -107,17 +109,13 @@ func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
 		*w = rtype.Words{}
 		return
 	}
-	for i := range b.resultSize.ptr {
-		w.Ptrs[i] = t.ptrs[i]
-	}
-	for i := range b.resultSize.num {
-		w.Nums[i] = t.nums[i]
-	}
+	copyFew(w.Ptrs[:], t.ptrs[:b.resultSize.ptr])
+	copyFew(w.Nums[:], t.nums[:b.resultSize.num])
 	t.finishCallback()
 }
 
-// withValues calls the function, and returns results of the types out. in begins with the receiver.
-func (b *callback) withValues(closure *rtype.Func, in []reflect.Value, out []reflect.Type) []reflect.Value {
+// withValues calls the function with values of package reflect. in begins with the receiver.
+func (b *callback) withValues(closure *rtype.Func, in []reflect.Value) []reflect.Value {
 	t := b.newThread()
 	put := func(s *shape, at regs, mem rtype.Pointer) {
 		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
@@ -133,17 +131,17 @@ func (b *callback) withValues(closure *rtype.Func, in []reflect.Value, out []ref
 		put(b.params[i], at, copyToMemory(v))
 		at = at.plus(b.params[i].size)
 	}
-	results := make([]reflect.Value, len(out))
+	results := make([]reflect.Value, len(b.results))
 	if !b.call(t, closure) {
 		for i := range results {
-			results[i] = reflect.Zero(out[i])
+			results[i] = reflect.Zero(b.resultTypes[i])
 		}
 		return results
 	}
 	at = regs{}
 	for i, s := range b.results {
 		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
-		results[i] = valueFromRegs(out[i], s, pregs, nregs, regs{})
+		results[i] = valueFromRegs(b.resultTypes[i], s, pregs, nregs, regs{})
 		at = at.plus(s.size)
 	}
 	t.finishCallback()
@@ -173,7 +171,9 @@ func (b *callback) newThread() (t *thread) {
 		t = m.threads.Get().(*thread)
 	}
 	t.isCallback, t.callbackNumber, t.run = true, number, m.currentRun.Load()
-	t.ensureRegisters(int(b.need.ptr), int(b.need.num))
+	if int(b.need.ptr) > t.ptrEnd || int(b.need.num) > t.numEnd {
+		t.ensureRegisters(int(b.need.ptr), int(b.need.num))
+	}
 	return t
 }
 
@@ -214,8 +214,17 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 		t.run.fail(&ResourceError{What: "calls from compiled code into the program at the same time", Limit: int64(m.limits.Callbacks)})
 		panic(stopPanic{})
 	}
-	t.callbackPanic = m.callbackPanics.take()
-	t.call(target{b.code, closure})
+	var deferPanic *panicking
+	if m.callbackPanics.count.Load() != 0 {
+		deferPanic = m.callbackPanics.take()
+	}
+	if b.code.native != nil {
+		t.call(target{b.code, closure})
+		return true
+	}
+	f := t.push(target{b.code, closure}, 0, 0)
+	f.deferPanic, f.flags = deferPanic, flagReturnsToGo|flagMustClear
+	t.interpret(0)
 	return true
 }
 

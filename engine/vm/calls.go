@@ -251,7 +251,7 @@ func (t *thread) funcTarget(ft *vmType, p rtype.Pointer) target {
 	}
 	if fn := rtype.FuncOf(p); fn != nil {
 		if b, ok := fn.Body.(*closureBody); ok {
-			return target{b.code.compiled(), fn}
+			return target{b.code().compiled(), fn}
 		}
 	}
 	sig := ft.goType.Underlying().(*types.Signature)
@@ -313,18 +313,20 @@ func (m *Machine) resolveMethod(s *invokeSite, word rtype.Pointer) *invokeTarget
 
 // receiverKind returns the recvKind for a method that the VM executes.
 func (x *invokeTarget) receiverKind() recvKind {
+	scalars := x.shape.scalars
+	isOnly := func(k scalarKind) bool { return len(scalars) == 1 && scalars[0].kind == k }
 	switch {
 	case x.direct && x.shape.boxed:
 		return recvOther
 	case x.direct || x.shape.boxed:
 		return recvPointer
-	case len(x.shape.scalars) == 0:
+	case len(scalars) == 0:
 		return recvEmpty
-	case len(x.shape.scalars) == 1 && x.shape.scalars[0].kind == scalar64 && x.shape.scalars[0].offset == 0:
+	case isOnly(scalar64) && scalars[0].offset == 0:
 		return recvNumber
 	case x.shape.isWords():
 		return recvWords
-	case len(x.shape.scalars) == 1 && (x.shape.scalars[0].kind == scalarStr || x.shape.scalars[0].kind == scalarSlice):
+	case isOnly(scalarStr) || isOnly(scalarSlice):
 		return recvPointerFirst
 	}
 	return recvOther

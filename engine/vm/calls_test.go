@@ -1,6 +1,7 @@
 package vm_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"farm/engine/vm"
+	"farm/engine/vm/gonum"
 )
 
 // TestProgramsAsInGo compares the output of the programs in testdata/compared with compiled Go.
@@ -51,6 +53,12 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 				var unix = time.Unix`,
 			body: `binary.LittleEndian.PutUint16(b, 1); order.Uint32(b); at(0, 0); unix(1, 2).Add(3).Sub(time.Time{}).Seconds()`,
 		},
+		"gonum": {
+			head: `import "gonum.org/v1/gonum/mat"
+				var m, v, s = mat.NewDense(2, 2, nil), mat.NewVecDense(2, nil), mat.NewSymDense(2, nil)
+				var matrix, set = mat.Mutable(m), m.Set`,
+			body: `m.Set(0, 1, m.At(1, 0)); matrix.Set(0, 0, matrix.At(1, 1)); set(1, 1, 2); v.SetVec(0, v.AtVec(1)); s.SetSym(0, 1, s.At(1, 0))`,
+		},
 		"callback": {
 			head: `import "container/heap"
 				type Q []int
@@ -85,6 +93,9 @@ func TestFastPathsDoNotAllocate(t *testing.T) {
 	} {
 		if name == "callback" && runtime.GOARCH != "amd64" {
 			continue // other processors call back with package reflect
+		}
+		if name == "gonum" && len(gonum.Packages()) == 0 {
+			continue
 		}
 		t.Run(name, func(t *testing.T) {
 			allocations := func(rounds string) int {
@@ -123,5 +134,22 @@ func main() {
 	var out output
 	if err := run(t.Context(), t, src, vm.MachineLimits{Callbacks: 2}, &out); err != nil || out.String() != "30" {
 		t.Errorf("printed %q, and the error is %v", out.String(), err)
+	}
+}
+
+// TestPanicInChainHasItsLine lets the first and the last instruction of a chain panic.
+func TestPanicInChainHasItsLine(t *testing.T) {
+	for receiver, want := range map[string]string{"(*T)(nil)": "main.go:4:", "new(T)": "main.go:5:"} {
+		src := `package main
+type T struct{ f func(int) int }
+func (t *T) apply(n int) int {
+	f := t.f
+	return f(n) + n
+}
+func main() { ` + receiver + `.apply(1) }`
+		err := run(t.Context(), t, src, vm.MachineLimits{}, &output{})
+		if e, ok := errors.AsType[*vm.PanicError](err); !ok || !strings.Contains(e.Stack[0], want) {
+			t.Errorf("%s: the error is %#v, want a panic at %s", receiver, err, want)
+		}
 	}
 }

@@ -253,11 +253,14 @@ func (f *funcCompiler) finish() {
 	c.origins = slices.Insert(c.origins, 0, make([]origin, shift)...)
 	c.frameSize, c.isWideRecursion = f.frameSize, f.recursive && len(f.reserved) > 0
 	// The loop around a short method or function literal is often in a library or an iterator.
-	isCallback := (f.fn.Parent() != nil || c.recvShape != nil) && len(c.instrs) <= maxInlinedInstrs
+	isLiteralOrMethod := f.fn.Parent() != nil || c.recvShape != nil
+	isCallback := isLiteralOrMethod && len(c.instrs) <= maxInlinedInstrs
 	canGain := f.order.hasLoop() || len(f.reserved) > 0 || isCallback
-	if f.optimizes && canGain && c.frameSize.ptr+c.frameSize.num <= maxOptimizedRegisters {
+	hasSmallFrame := c.frameSize.ptr+c.frameSize.num <= maxOptimizedRegisters
+	if f.optimizes && canGain && hasSmallFrame {
 		optimize(c)
 	}
+	setEntries(c.instrs)
 	c.start = rtype.SliceData(c.instrs)
 	c.base = rtype.Address(c.start)
 	c.callSize = c.callSize.plus(regs{maxValueRegisters, maxValueRegisters}) // for the receiver in an interface

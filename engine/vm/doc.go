@@ -42,6 +42,7 @@
 //   - optimize.go with the passes combine.go, propagate.go, locals.go and hoist.go: the optimiser,
 //     which rewrites finished instructions; operands.go and origins.go describe these for it
 //   - bytecode.go and interpreter.go: the instructions and their execution
+//   - chains.go: sequences of instructions that the interpreter executes in one step
 //   - panics.go, deadlock.go and mapraces.go: panics, deadlocks and unsynchronised maps
 //   - nativecalls.go, directcalls.go, typedcalls.go, numericcalls.go, callbacks.go and
 //     funcvalues.go: calls between the program and native code

@@ -70,11 +70,11 @@ func (p *Incremental) DescribeFunc(word rtype.Pointer) (f FuncDescription, err e
 	if !ok {
 		return f, errors.New("a compiled function that no package exports")
 	}
-	if f, err = describeCode(body.code.fn); err != nil {
+	if f, err = describeCode(body.code().fn); err != nil {
 		return f, err
 	}
 	at := regs{}
-	for _, v := range body.code.fn.FreeVars {
+	for _, v := range body.code().fn.FreeVars {
 		t := p.typeOf(v.Type())
 		mem := rtype.New(t.runtimeType)
 		t.store(mem, pointerAt(fn.Ptrs, at.ptr), pointerAt(fn.Nums, at.num))

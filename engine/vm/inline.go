@@ -40,7 +40,8 @@ func mayRecurse(fn *ssa.Function) bool {
 					return true
 				}
 				callee := call.Call.StaticCallee()
-				if callee != nil && callee.Blocks != nil && !slices.Contains(reached, callee) {
+				hasSource := callee != nil && callee.Blocks != nil
+				if hasSource && !slices.Contains(reached, callee) {
 					reached = append(reached, callee)
 				}
 			}
@@ -64,7 +65,8 @@ func mayCall(call *ssa.CallCommon, fn *ssa.Function) bool {
 
 // isSmall reports whether the source of a function is short and simple enough for inlining.
 func isSmall(fn *ssa.Function) bool {
-	if fn.Blocks == nil || len(fn.FreeVars) > 0 || countInstrs(fn) > maxInlinedSource {
+	isNative, isClosure := fn.Blocks == nil, len(fn.FreeVars) > 0
+	if isNative || isClosure || countInstrs(fn) > maxInlinedSource {
 		return false
 	}
 	for _, b := range fn.Blocks {
@@ -91,14 +93,18 @@ func (f *funcCompiler) planCall(x *ssa.Call) {
 		f.frameless[x] = func(f *funcCompiler) { f.compileNumericCall(x, call) }
 		return
 	}
+	if f.spareRegisters == 0 || !isSmall(fn) {
+		return
+	}
 	// The callee must lead to few other functions. That bounds the depth of the following
 	// compilation, which compiles the callee's callees in turn.
-	if f.spareRegisters == 0 || !isSmall(fn) || (f.recursive && mayRecurse(fn)) {
+	if f.recursive && mayRecurse(fn) {
 		return
 	}
 	callee := f.machine.codeOf(fn)
 	callee.tryCompile()
-	if callee.ready.Load() && callee.canInline() && f.reserve(x, callee.frameSize) {
+	isInlinable := callee.ready.Load() && callee.canInline()
+	if isInlinable && f.reserve(x, callee.frameSize) {
 		f.frameless[x] = func(f *funcCompiler) { f.compileInlined(x, callee) }
 	}
 }
@@ -148,9 +154,10 @@ func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
 
 // relocated returns an instruction of the callee with the registers and tables of the caller.
 func (f *funcCompiler) relocated(i instr, callee *funcCode, frame regs) instr {
+	i.entry = 0 // the optimiser compares whole instructions
 	for k, letter := range opInfos[i.op].operands {
 		switch r := i.reg(k); {
-		case letter == '-':
+		case letter == noRegister:
 		case k == operandX:
 			i.x += uint16(frame.num) // generate checks that it fits
 		case r.isPtr():

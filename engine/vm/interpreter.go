@@ -13,23 +13,30 @@ const instrSize = 24
 // flagReturnsToGo returns, when a deferred function returns to a panic, or when something panics.
 //
 // It is one large function so that the Go compiler keeps the variables that every instruction needs
-// (ip, pregs, nregs and c) in processor registers. This works only if none of them is used after a
-// function call. So an operation that calls a Go function has two possibilities. It can set t.pc to
-// the address of its instruction and jump to reload or nextInstr, which load all variables again.
+// (ip, pregs, nregs, c and f) in processor registers. This works only if none of them is used after
+// a function call. So an operation that calls a Go function has two possibilities. It can set t.pc
+// to the address of its instruction and jump to reload or nextInstr, which load all variables again.
 // Or it can save the variables in memory and jump to afterGoCall. An operation that may panic must
 // also set t.pc. Functions that the Go compiler does not inline here are written out.
+//
+// There are barely enough processor registers for a call. So the code of calls uses f.code instead
+// of c, which the Go compiler would otherwise store on the stack before every instruction.
 //
 //nolint:gocyclo,funlen // one case for each operation
 func (t *thread) execute() (how loopExit) {
 	defer func() {
+		if how != exitPanicked { // saves the call of recover
+			return
+		}
 		if r := recover(); r != nil {
 			t.startPanic(r)
-			how = exitPanicked
 		}
 	}()
 	var (
-		c      *funcCode
-		callee *funcCode
+		c       *funcCode
+		f       *frame // the innermost frame
+		callee  *funcCode
+		closure *rtype.Func // has the captured variables of callee, or is nil
 		// These arrays save the variables below during a call of a Go function. They are arrays
 		// because the Go compiler keeps arrays in memory, never in processor registers.
 		saved        [3]rtype.Pointer
@@ -37,21 +44,22 @@ func (t *thread) execute() (how loopExit) {
 		ip           rtype.Pointer // address of the current instruction
 		pregs, nregs rtype.Pointer // addresses of the first registers of the frame
 	)
-	how = exitReturned
+	how = exitPanicked // until a return statement replaces it
+resumeFrame: // continue where the innermost frame has stopped
 	t.pc = t.frames[t.top].code.base + uint64(t.frames[t.top].pc)
 reload: // continue with the instruction at t.pc
 	{
 		t.registersMoved = false
-		f := &t.frames[t.top]
+		f = &t.frames[t.top]
 		c = f.code
 		ip = rtype.Add(c.start, int(t.pc-c.base))
 		pregs, nregs = rtype.PointerTo(&t.ptrs[f.firstPtr]), rtype.PointerTo(&t.nums[f.firstNum])
 	}
-next:
-	for {
+next: // execute the instruction at ip
+	{
 		i := rtype.As[instr](ip)
-		switch i.op {
-		case opLabel:
+		switch i.entry { // cases for the least and the greatest byte save a check of the range
+		case opLabel, math.MaxUint8:
 			goto unknownOp
 		case opMoveP:
 			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](pregs, i.b)
@@ -185,6 +193,13 @@ next:
 			rtype.Move(c.types[i.d].runtimeType, rtype.Add(m, int(i.c)), *rtype.At[rtype.Pointer](pregs, i.b))
 			goto afterGoCall
 
+		case chainEnterBody:
+			if *rtype.As[uint64](*rtype.At[rtype.Pointer](pregs, i.b)) != 0 {
+				goto takeJump
+			}
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opStoreCaptured:
 			*rtype.As[int64](*rtype.At[rtype.Pointer](pregs, i.a)) = int64(i.b)
 
@@ -655,13 +670,13 @@ next:
 		// Jumps by operand a.
 		case opJump:
 			ip = rtype.Add(ip, int(i.a))
-			continue
+			goto next
 		case opJumpBack:
 			if t.run.stop.Load() {
 				goto stopRun
 			}
 			ip = rtype.Add(ip, int(i.a))
-			continue
+			goto next
 		case opIf:
 			if *rtype.At[uint64](nregs, i.b) != 0 {
 				goto takeJump
@@ -816,8 +831,13 @@ next:
 				goto takeJump
 			}
 
+		case chainAddKCall:
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opCall:
-			callee = c.callees[i.c]
+			callee, closure = c.callees[i.c], nil
 			if callee.ready.Load() {
 				goto enterCallee
 			}
@@ -860,56 +880,62 @@ next:
 				default:
 					goto dynamicCall
 				}
-				callee = x.code
+				callee, closure = x.code, nil
 				goto enterCallee
 			}
+		case chainLoadMoveCallValue:
+			m := *rtype.At[rtype.Pointer](pregs, i.b)
+			if m == nil {
+				goto nilPointer
+			}
+			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](m, i.c)
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
+		case chainMoveCallValue:
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b)
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opCallValue:
 			{
 				value := *rtype.At[rtype.Pointer](pregs, i.c)
-				if value == nil || !rtype.IsUsualFunc(value) {
+				if value == nil {
 					goto dynamicCall
 				}
-				fn := rtype.As[rtype.Func](value)
-				body, ok := fn.Body.(*closureBody)
+				if !rtype.IsWordFunc(value) && !rtype.IsReflectFunc(value) {
+					goto dynamicCall
+				}
+				closure = rtype.As[rtype.Func](value)
+				body, ok := closure.Body.(*closureBody)
 				if !ok {
 					goto dynamicCall
 				}
-				callee = body.code
+				callee = body.code()
 				if !callee.ready.Load() || callee.native != nil {
 					goto dynamicCall
 				}
-				f := &t.frames[t.top]
-				if f.firstPtr+int(i.a)+callee.needPtrs > t.ptrEnd || f.firstNum+int(i.b)+callee.needNums > t.numEnd {
-					goto dynamicCall
-				}
-				captured := rtype.Add(pregs, int(i.a+callee.paramSize.ptr)*8)
-				for k, p := range fn.Ptrs {
-					*rtype.As[rtype.Pointer](rtype.Add(captured, k*8)) = p
-				}
-				for k, n := range fn.Nums {
-					*rtype.At[uint64](nregs, (i.b+callee.paramSize.num+int32(k))*8) = n
-				}
 				goto enterCallee
 			}
+		case chainLeaveBody:
+			*rtype.As[int64](*rtype.At[rtype.Pointer](pregs, i.a)) = int64(i.b)
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
+		case chainConstReturn:
+			*rtype.At[uint64](nregs, i.a) = uint64(int64(i.b))
+			fallthrough // opReturn does not use ip
 		case opReturn:
-			f := &t.frames[t.top]
 			if f.flags != 0 {
-				flags := f.flags
-				t.pop()
-				if flags&flagReturnsToGo != 0 {
-					return exitReturned
-				}
-				if flags&flagUnwinding != 0 {
-					return exitDeferReturned
-				}
-			} else {
-				t.top--
+				goto leaveFlaggedFrame
 			}
-			f = &t.frames[t.top]
+			t.top--
+			f = rtype.Neighbor(f, -1)
 			c = f.code
 			ip = rtype.Add(c.start, f.pc)
-			pregs, nregs = rtype.PointerTo(&t.ptrs[f.firstPtr]), rtype.PointerTo(&t.nums[f.firstNum])
-			continue
+			pregs = rtype.PointerTo(rtype.Element(t.ptrs, f.firstPtr))
+			nregs = rtype.PointerTo(rtype.Element(t.nums, f.firstNum))
+			goto next
 		case opRunDefers:
 			t.pc = rtype.Address(ip)
 			switch t.startNextDefer(c) {
@@ -955,56 +981,77 @@ next:
 		default:
 			goto unknownOp
 		}
-		ip = rtype.Add(ip, instrSize)
+		goto advance
 	}
 enterCallee: // call callee, whose arguments are in place
 	{
 		if t.run.stop.Load() {
 			goto stopRun
 		}
-		i := rtype.As[instr](ip)
-		f := &t.frames[t.top]
+		i, top := rtype.As[instr](ip), t.top
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
-		if t.top >= deepStack && callee.isWideRecursion {
+		if top >= deepStack && callee.isWideRecursion {
 			compact := callee.fallback.Load()
 			if compact == nil {
 				goto prepareCallee
 			}
 			callee = compact.code
 		}
-		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || t.top+2 > len(t.frames) { // !t.hasRoom
+		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || top+2 > len(t.frames) { // !t.hasRoom
 			goto prepareCallee
 		}
-		f.pc = int(rtype.Address(ip)-c.base) + instrSize
-		pan := f.deferPanic
-		t.top++
-		f = &t.frames[t.top]
-		f.code, f.firstPtr, f.firstNum = callee, p, n
-		if pan != nil && c.isWrapper {
-			f.deferPanic, f.flags = pan, flagMustClear
+		if f.deferPanic != nil && f.code.isWrapper {
+			goto prepareCallee
 		}
+		f.pc = int(rtype.Address(ip)-f.code.base) + instrSize
+		t.top = top + 1
+		f = rtype.Neighbor(f, 1)
+		f.code, f.firstPtr, f.firstNum = callee, p, n
+		pregs, nregs = rtype.Add(pregs, int(i.a)*8), rtype.Add(nregs, int(i.b)*8)
 		c, ip = callee, callee.start
-		pregs, nregs = rtype.PointerTo(&t.ptrs[p]), rtype.PointerTo(&t.nums[n])
+		if closure != nil {
+			captured := rtype.Add(pregs, int(c.paramSize.ptr)*8)
+			for k, p := range closure.Ptrs {
+				*rtype.As[rtype.Pointer](rtype.Add(captured, k*8)) = p
+			}
+			for k, n := range closure.Nums {
+				*rtype.At[uint64](nregs, (c.paramSize.num+int32(k))*8) = n
+			}
+		}
 		goto next
 	}
-prepareCallee: // the same, if the callee needs more registers or other code
+prepareCallee: // the same, if the callee needs more registers, other code or a panic to recover
 	{
-		i, f := rtype.As[instr](ip), &t.frames[t.top]
+		i := rtype.As[instr](ip)
 		t.pc = rtype.Address(ip)
-		t.pushCallee(target{code: callee}, f.firstPtr+int(i.a), f.firstNum+int(i.b))
+		t.pushCallee(target{callee, closure}, f.firstPtr+int(i.a), f.firstNum+int(i.b))
 		goto enterFrame
+	}
+leaveFlaggedFrame: // return from a frame that has flags
+	{
+		flags := f.flags
+		t.pop()
+		if flags&flagReturnsToGo != 0 {
+			return exitReturned
+		}
+		if flags&flagUnwinding != 0 {
+			return exitDeferReturned
+		}
+		goto resumeFrame
 	}
 dynamicCall: // call a function value or a method in the general way
 	t.pc = rtype.Address(ip)
-	if t.callDynamic(c, rtype.As[instr](ip), pregs, nregs) {
+	if t.callDynamic(f.code, rtype.As[instr](ip), pregs, nregs) {
 		goto enterFrame
 	}
 	goto nextInstr
 takeJump: // jump to the target of the current instruction
 	{
 		d := rtype.As[instr](ip).a
-		if d <= 0 && t.run.stop.Load() {
-			goto stopRun
+		if d <= 0 { // a single condition with && would compile to more instructions
+			if t.run.stop.Load() {
+				goto stopRun
+			}
 		}
 		ip = rtype.Add(ip, int(d))
 		goto next
@@ -1013,10 +1060,16 @@ stopRun:
 	t.pc = rtype.Address(ip)
 	panic(stopPanic{})
 afterGoCall: // continue after an instruction that has called a Go function
-	if !t.registersMoved {
-		ip, pregs, nregs, c = rtype.Add(saved[0], instrSize), saved[1], saved[2], savedCode[0]
-		goto next
+	if t.registersMoved {
+		goto nextInstr
 	}
+	ip, pregs, nregs, c = saved[0], saved[1], saved[2], savedCode[0]
+	f = rtype.Element(t.frames, t.top)
+advance: // continue with the instruction after ip
+	// This must be the last jump to next in the source. The Go compiler then puts it directly before
+	// that label, and each instruction takes one jump less.
+	ip = rtype.Add(ip, instrSize)
+	goto next
 nextInstr: // continue after the instruction at t.pc
 	t.pc += instrSize
 	goto reload

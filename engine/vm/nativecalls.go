@@ -191,13 +191,7 @@ func (m *Machine) funcValue(fn *ssa.Function) rtype.Pointer {
 	return c.funcValue.Load().Value()
 }
 
-func (m *Machine) closureBodyOf(fn *ssa.Function) *closureBody {
-	b := &closureBody{code: m.codeOf(fn)}
-	for v := range fn.Signature.Results().Variables() {
-		b.resultTypes = append(b.resultTypes, m.reflectOf(v.Type()))
-	}
-	return b
-}
+func (m *Machine) closureBodyOf(fn *ssa.Function) *closureBody { return (*closureBody)(m.codeOf(fn)) }
 
 // funcMaker returns the maker of function values with a signature.
 func (m *Machine) funcMaker(sig *types.Signature) *rtype.FuncMaker {

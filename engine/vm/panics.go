@@ -136,11 +136,8 @@ func (x *callbackPanics) expect(p *panicking) (done func()) {
 }
 
 // take removes and returns the panic for which native code calls the VM in this goroutine, or
-// returns nil if there is none.
+// returns nil if there is none. It is slow, so its caller first tests whether count is 0.
 func (x *callbackPanics) take() *panicking {
-	if x.count.Load() == 0 {
-		return nil
-	}
 	if p, ok := x.byGoroutine.LoadAndDelete(rtype.GoroutineID()); ok {
 		return p.(*panicking)
 	}

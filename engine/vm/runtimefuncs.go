@@ -223,7 +223,7 @@ func reflectValuePointer(m *Machine, fn *ssa.Function) nativeFunc {
 		if v.Kind() == reflect.Func && !v.IsNil() {
 			if f := rtype.FuncOf(rtype.PointerWord(v)); f != nil {
 				if b, ok := f.Body.(*closureBody); ok {
-					*rtype.At[uint64](nregs, 0) = t.machine.programCounters.pcOf(codeLocation{b.code, entryInstr})
+					*rtype.At[uint64](nregs, 0) = t.machine.programCounters.pcOf(codeLocation{b.code(), entryInstr})
 					return
 				}
 			}

@@ -51,10 +51,10 @@ func vmFuncOf(f rtype.Pointer) (target, bool) {
 		return target{}, false
 	}
 	body, ok := fn.Body.(*closureBody)
-	if !ok || body.code.compiled().native != nil {
+	if !ok || body.code().compiled().native != nil {
 		return target{}, false
 	}
-	return target{body.code, fn}, true
+	return target{body.code(), fn}, true
 }
 
 // withGoFunc calls do with a Go function that calls tg. The function tg must have one or two

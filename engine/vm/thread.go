@@ -28,8 +28,7 @@ type thread struct {
 	// A panic is running a deferred native function. If this function is recover itself, it must
 	// return nil.
 	inNativeDefer  bool
-	callbackPanic  *panicking // the panic for which native code makes the next call
-	stringOperands [2]string  // memory for string operands
+	stringOperands [2]string // memory for string operands
 }
 
 // frame is the activation of one function.
@@ -102,7 +101,11 @@ func (t *thread) reset() bool {
 	if t.ptrEnd == limit { // frames may have used registers beyond the limit
 		t.ptrEnd = len(t.ptrs)
 	}
-	clear(t.ptrs[:t.ptrEnd])
+	// An assignment clears the first registers without a call, and most callbacks use no others.
+	*(*[initialPtrEnd]rtype.Pointer)(t.ptrs) = [initialPtrEnd]rtype.Pointer{}
+	if t.ptrEnd > initialPtrEnd {
+		clear(t.ptrs[initialPtrEnd:t.ptrEnd])
+	}
 	t.ptrEnd = min(initialPtrEnd, limit)
 	t.run = nil
 	return true
@@ -142,13 +145,20 @@ func (t *thread) push(callee target, p, n int) *frame {
 		c = t.makeRoom(c, p, n)
 	}
 	if callee.closure != nil {
-		copy(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
-		copy(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
+		copyFew(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
+		copyFew(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
 	}
 	t.top++
 	f := &t.frames[t.top]
 	f.code, f.firstPtr, f.firstNum, f.pc = c, p, n, 0
 	return f
+}
+
+// copyFew copies registers. For a few of them, it is faster than the call that copy makes.
+func copyFew[R any](dst, src []R) {
+	for i, r := range src { //nolint:staticcheck // see above
+		dst[i] = r
+	}
 }
 
 // pop removes the innermost frame.
@@ -167,11 +177,7 @@ func (t *thread) call(callee target) {
 		c.native(t, pregs, nregs)
 		return
 	}
-	f := t.push(callee, p, n)
-	f.flags = flagReturnsToGo
-	if t.callbackPanic != nil {
-		f.deferPanic, f.flags, t.callbackPanic = t.callbackPanic, flagReturnsToGo|flagMustClear, nil
-	}
+	t.push(callee, p, n).flags = flagReturnsToGo
 	t.interpret(t.top)
 }
 

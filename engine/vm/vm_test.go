@@ -8,6 +8,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -21,6 +22,7 @@ import (
 
 	"farm/engine/typeinfo"
 	"farm/engine/vm"
+	"farm/engine/vm/gonum"
 	"farm/engine/vm/stdlib"
 )
 
@@ -64,7 +66,9 @@ func load(t testing.TB, src string, lim vm.MachineLimits, out *output) (*vm.Mach
 	if err != nil {
 		t.Fatal(err)
 	}
-	im.UseLayouts(stdlib.Std())
+	symbols := maps.Clone(stdlib.Std())
+	maps.Copy(symbols, gonum.Packages())
+	im.UseLayouts(symbols)
 	f, err := parser.ParseFile(fset, "main.go", src, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +80,7 @@ func load(t testing.TB, src string, lim vm.MachineLimits, out *output) (*vm.Mach
 		t.Fatal(err)
 	}
 	prog, sp := im.Build(pkg, []*ast.File{f}, info)
-	m, err := vm.New(prog, vm.MachineOptions{Stdout: out, Stderr: out, Symbols: stdlib.Std(), Fset: fset, Limits: lim})
+	m, err := vm.New(prog, vm.MachineOptions{Stdout: out, Stderr: out, Symbols: symbols, Fset: fset, Limits: lim})
 	if err != nil {
 		t.Skip(err) // the VM does not support this processor, or a test of package rtype fails
 	}
@@ -119,6 +123,8 @@ func TestCancelEndsAllThatWaits(t *testing.T) {
 		"loop":       `for {}`,
 		"condition":  `n := 0; for i := 0; i < 1<<62; i++ { n ^= i }; fmt.Println(n)`,
 		"loop calls": `f := func() {}; for { f() }`,
+		"iterator":   `for range func(yield func(int) bool) { for n := 0; yield(n); n++ {} } {}`,
+		"recursion":  `var f func(int) bool; f = func(n int) bool { m := n - 1; return m < 0 || f(m) == f(m) }; f(99)`,
 		"receive":    `<-make(chan int)`,
 		"send":       `make(chan int) <- 1`,
 		"nil":        `var c chan int; <-c`,

@@ -49,34 +49,32 @@ var wordEntryCode = func() uintptr {
 //go:nocheckptr
 func enterWithWords(f *Func, r *processorRegisters) { //nolint:unused // machine code calls it
 	var w Words
+	// w is on the stack, so its pointers need no write barrier, and can be copied like numbers.
+	words := (*[2*maxIntWords + maxFloatWords]uint64)(unsafe.Pointer(&w))
 	s := (*Signature)(f.head.stack)
-	for i, x := range s.args.ints {
+	ints := s.args.ints
+	for i := range ints {
+		x, v := &ints[i], r.ints[i]
 		switch unused := x.unused & 63; {
-		case x.bank == pointerBank:
-			w.Ptrs[x.offset/8] = *(*Pointer)(unsafe.Pointer(&r.ints[i]))
 		case unused == 0:
-			w.Nums[x.offset/8] = r.ints[i]
 		case x.signed:
-			w.Nums[x.offset/8] = uint64(int64(r.ints[i]<<unused) >> unused)
+			v = uint64(int64(v<<unused) >> unused)
 		default:
-			w.Nums[x.offset/8] = r.ints[i] << unused >> unused
+			v = v << unused >> unused
 		}
+		words[x.inWords] = v
 	}
 	for i, x := range s.args.floats {
-		w.Nums[x.offset/8] = *(*uint64)(unsafe.Pointer(&r.floats[i])) << (x.unused & 63) >> (x.unused & 63)
+		words[x.inWords] = *(*uint64)(unsafe.Pointer(&r.floats[i])) << (x.unused & 63) >> (x.unused & 63)
 	}
 	body := f.Body.(WordCaller)
 	hidden := uintptr(unsafe.Pointer(&w)) // keeps the compiler from moving w to the heap
 	body.CallWithWords(f, *(**Words)(unsafe.Pointer(&hidden)))
 	for i, x := range s.results.ints {
-		if x.bank == pointerBank {
-			r.ints[i] = uint64(uintptr(w.Ptrs[x.offset/8]))
-		} else {
-			r.ints[i] = w.Nums[x.offset/8]
-		}
+		r.ints[i] = words[x.inWords]
 	}
 	for i, x := range s.results.floats {
-		*(*uint64)(unsafe.Pointer(&r.floats[i])) = w.Nums[x.offset/8]
+		*(*uint64)(unsafe.Pointer(&r.floats[i])) = words[x.inWords]
 	}
 }
 
@@ -98,6 +96,8 @@ func entriesHold() bool {
 	p := f.Value()
 	z, x, address, text, v, n, list := (*As[reverse](PointerTo(&p)))([]int{7}, -1, "v", "text", &zero, 1.5, 2+3i)
 	numbersHold := z == 2+3i && x == 1.5 && n == -1
-	pointersHold := address == &zero && text == "text" && v == "v"
-	return FuncOf(p) == f && numbersHold && pointersHold && list[0] == 7
+	pointersHold := address == &zero && list[0] == 7
+	textsHold := text == "text" && v == "v"
+	operandsHold := numbersHold && pointersHold && textsHold
+	return FuncOf(p) == f && operandsHold
 }

@@ -1,7 +1,6 @@
 package rtype
 
 import (
-	"cmp"
 	"reflect"
 	"runtime"
 	"unsafe"
@@ -89,13 +88,13 @@ func FuncOf(p Pointer) *Func {
 	return nil
 }
 
-// usualCode is the machine code with which most function values of the VM begin.
-var usualCode = cmp.Or(wordEntryCode, makeFuncCode)
-
-// IsUsualFunc reports whether the function value p is a *Func that begins with usualCode. Unlike
+// IsWordFunc reports whether the function value p is a *Func that begins with wordEntryCode. Unlike
 // FuncOf, it is short enough for the compiler to inline it into the interpreter.
-func IsUsualFunc(p Pointer) bool {
-	return *(*uintptr)(p) == usualCode && (*makeFuncValue)(p).fn.code == callbackCode
+func IsWordFunc(p Pointer) bool { return *(*uintptr)(p) == wordEntryCode }
+
+// IsReflectFunc is like IsWordFunc, for a *Func that native code calls through package reflect.
+func IsReflectFunc(p Pointer) bool {
+	return *(*uintptr)(p) == makeFuncCode && (*makeFuncValue)(p).fn.code == callbackCode
 }
 
 // methodValueCode is the address of the machine code that all method values of package reflect
@@ -113,7 +112,8 @@ func (sampleReceiver) Call() {}
 func IsAdapter(p Pointer) bool {
 	pc := *(*uintptr)(p)
 	isMade := pc == makeFuncCode || pc == wordEntryCode
-	return isMade || pc == methodValueCode || pc-firstEntry() < entrySize*maxMethodEntries
+	isMethodEntry := pc-firstEntry() < entrySize*maxMethodEntries
+	return isMade || isMethodEntry || pc == methodValueCode
 }
 
 // GoroutineID returns the number of the current goroutine. It takes about a microsecond.

@@ -34,6 +34,14 @@ func Slice[T any](p Pointer, n int) []T { return unsafe.Slice((*T)(p), n) }
 // SliceData returns the address of the elements of s.
 func SliceData[T any](s []T) Pointer { return Pointer(unsafe.SliceData(s)) }
 
+// Element returns &s[i] without a check. The index must be in range.
+func Element[T any](s []T, i int) *T {
+	return (*T)(unsafe.Add(Pointer(unsafe.SliceData(s)), i*int(unsafe.Sizeof(s[0]))))
+}
+
+// Neighbor returns the address n elements after p. Both must be in the same array.
+func Neighbor[T any](p *T, n int) *T { return (*T)(unsafe.Add(Pointer(p), n*int(unsafe.Sizeof(*p)))) }
+
 // Address returns p as a number. The number does not keep the memory alive.
 func Address(p Pointer) uint64 { return uint64(uintptr(p)) }
 

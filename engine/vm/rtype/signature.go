@@ -56,10 +56,11 @@ type wordList struct{ ints, floats []wordPlace }
 
 // wordPlace is the register of the VM that corresponds to one register of the processor.
 type wordPlace struct {
-	offset int32 // in bytes
-	bank   uint8
-	unused uint8 // the number of high bits that compiled code leaves undefined
-	signed bool
+	offset  int32 // in bytes
+	bank    uint8
+	unused  uint8 // the number of high bits that compiled code leaves undefined
+	signed  bool
+	inWords uint8 // for enterWithWords: the index of the register among all words of a Words
 }
 
 // The values of wordPlace.bank.
@@ -107,7 +108,8 @@ func (l *wordList) addOperand(t reflect.Type, o Operand) bool {
 		return false
 	}
 	usesAll := o.Ptrs == 0 && o.Nums == 0
-	return usesAll && len(l.ints) <= maxIntWords && len(l.floats) <= maxFloatWords
+	fitsProcessor := len(l.ints) <= maxIntWords && len(l.floats) <= maxFloatWords
+	return usesAll && fitsProcessor
 }
 
 // add appends the words of a value, and removes their registers from the beginning of rest.
@@ -144,13 +146,16 @@ func (l *wordList) add(t reflect.Type, rest *Operand) bool {
 func (o *Operand) takePointer() wordPlace {
 	o.Ptr++
 	o.Ptrs--
-	return wordPlace{offset: (o.Ptr - 1) * 8, bank: pointerBank}
+	return wordPlace{offset: (o.Ptr - 1) * 8, bank: pointerBank, inWords: uint8(o.Ptr - 1)}
 }
 
 func (o *Operand) takeNumber(size uintptr, signed bool) wordPlace {
 	o.Num++
 	o.Nums--
-	return wordPlace{offset: (o.Num - 1) * 8, bank: numberBank, unused: uint8(64 - 8*size), signed: signed}
+	return wordPlace{
+		offset: (o.Num - 1) * 8, bank: numberBank, inWords: uint8(maxIntWords + o.Num - 1),
+		unused: uint8(64 - 8*size), signed: signed,
+	}
 }
 
 // anyFunc uses all registers that a Signature may use. A function with fewer arguments ignores the
@@ -240,5 +245,6 @@ func callsHold() bool {
 	s := NewSignature(reflect.TypeFor[sampleCall](), args, results)
 	s.Call(PointerWord(reflect.ValueOf(fn)), SliceData(ptrs), SliceData(nums))
 	want := [5]uint64{uint64(math.Float32bits(1.5)), 2, math.MaxUint64 - 1, bits(21), bits(42)}
-	return [5]uint64(nums) == want && String(ptrs[0], 2) == "bc" && Interface(ptrs[1], ptrs[2]) == "v"
+	pointersHold := String(ptrs[0], 2) == "bc" && Interface(ptrs[1], ptrs[2]) == "v"
+	return [5]uint64(nums) == want && pointersHold
 }

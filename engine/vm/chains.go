@@ -1,0 +1,49 @@
+package vm
+
+import "slices"
+
+// The jump to the case of an operation takes most of the time of a simple instruction. So the
+// interpreter has cases for chains: frequent sequences around calls and returns, which need one such
+// jump in all. For example, "return true" is opConstInt32 and opReturn. The first instruction gets
+// the entry chainConstReturn, whose case stores the constant and falls through to opReturn.
+//
+// A chain changes nothing but the entry of its first instruction. So a jump may lead into its
+// middle, a panic has the usual position, and the optimiser and the inliner know no chains.
+
+// The entries of chains. They follow the operations.
+const (
+	chainConstReturn = opCount + iota
+	chainAddKCall
+	chainMoveCallValue
+	chainLoadMoveCallValue // calls a captured function, such as yield
+	chainEnterBody         // begins the body of a loop over an iterator; see fuseCapturedFlags
+	chainLeaveBody
+)
+
+// chainOf returns the entry of an instruction, given its operation and the entry of the next one.
+func chainOf(first, next op) op {
+	switch [2]op{first, next} {
+	case [2]op{opConstInt32, opReturn}:
+		return chainConstReturn
+	case [2]op{opAddK, opCall}:
+		return chainAddKCall
+	case [2]op{opMoveN, opCallValue}:
+		return chainMoveCallValue
+	case [2]op{opLoadPtr, chainMoveCallValue}:
+		return chainLoadMoveCallValue
+	case [2]op{opIfCaptured, opStoreCaptured}:
+		return chainEnterBody
+	case [2]op{opStoreCaptured, chainConstReturn}:
+		return chainLeaveBody
+	}
+	return first
+}
+
+// setEntries sets the entries of the finished instructions of a function.
+func setEntries(instrs []instr) {
+	next := opLabel
+	for at, i := range slices.Backward(instrs) {
+		next = chainOf(i.op, next)
+		instrs[at].entry = next
+	}
+}
