@@ -3,8 +3,8 @@ package vm
 import "slices"
 
 // The jump to the case of an operation takes most of the time of a simple instruction. So the
-// interpreter has cases for chains: frequent sequences around calls and returns, which need one such
-// jump in all. For example, "return true" is opConstInt32 and opReturn. The first instruction gets
+// interpreter has cases for chains: frequent sequences around calls, returns and elements of slices,
+// which need one such jump in all. For example, "return true" is opConstInt32 and opReturn. The first instruction gets
 // the entry chainConstReturn, whose case stores the constant and falls through to opReturn.
 //
 // A chain changes nothing but the entry of its first instruction. So a jump may lead into its
@@ -18,6 +18,10 @@ const (
 	chainLoadMoveCallValue // calls a captured function, such as yield
 	chainEnterBody         // begins the body of a loop over an iterator; see fuseCapturedFlags
 	chainLeaveBody
+	chainAddKIndexLoad     // u[i+1]
+	chainIndexLoadAddF     // x + u[i]
+	chainAddKIndexLoadAddF // x + u[i+1]
+	chainMulFIndexStore    // u[i] = x * y
 )
 
 // chainOf returns the entry of an instruction, given its operation and the entry of the next one.
@@ -35,6 +39,14 @@ func chainOf(first, next op) op {
 		return chainEnterBody
 	case [2]op{opStoreCaptured, chainConstReturn}:
 		return chainLeaveBody
+	case [2]op{opAddK, opIndexLoad64}:
+		return chainAddKIndexLoad
+	case [2]op{opIndexLoad64, opAddF}:
+		return chainIndexLoadAddF
+	case [2]op{opAddK, chainIndexLoadAddF}:
+		return chainAddKIndexLoadAddF
+	case [2]op{opMulF, opIndexStore64}:
+		return chainMulFIndexStore
 	}
 	return first
 }

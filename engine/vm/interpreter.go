@@ -231,6 +231,11 @@ next: // execute the instruction at ip
 				goto indexOutOfRange
 			}
 			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.Add(m, int(x)*int(i.e))
+		case chainAddKIndexLoad:
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opIndexLoad64:
 			x := *rtype.At[uint64](nregs, i.c)
 			if x >= *rtype.At[uint64](nregs, i.d) {
@@ -255,6 +260,11 @@ next: // execute the instruction at ip
 				goto indexOutOfRange
 			}
 			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.As[rtype.Pointer](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8))
+		case chainMulFIndexStore:
+			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) * *rtype.At[float64](nregs, i.c)
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opIndexStore64:
 			x := *rtype.At[uint64](nregs, i.c)
 			if x >= *rtype.At[uint64](nregs, i.d) {
@@ -479,6 +489,20 @@ next: // execute the instruction at ip
 				goto negativeShift
 			}
 
+		case chainAddKIndexLoadAddF:
+			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
+		case chainIndexLoadAddF:
+			x := *rtype.At[uint64](nregs, i.c)
+			if x >= *rtype.At[uint64](nregs, i.d) {
+				goto indexOutOfRange
+			}
+			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8))
+			ip = rtype.Add(ip, instrSize)
+			i = rtype.As[instr](ip)
+			fallthrough
 		case opAddF:
 			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) + *rtype.At[float64](nregs, i.c)
 		case opSubF:
