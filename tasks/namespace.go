@@ -154,12 +154,15 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.RawMessage, done func(error)) error {
 	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value}}}
 	return n.async(ctx, msg, true, func(r *api.Reply, err error) {
-		if err == nil {
+		if err == nil && !hasSucceeded(r) {
 			err = newInfo(r.GetTask()).Err()
 		}
 		done(err)
 	})
 }
+
+// hasSucceeded reports whether a write has taken effect. It has no result, so its caller can save the cost of an Info.
+func hasSucceeded(r *api.Reply) bool { return State(r.GetTask().GetState()) == Succeeded }
 
 // VariableAsync is like Variable, but does not wait. It is for programs with thousands of calls in
 // flight; see Client.RunAsync.
@@ -415,7 +418,9 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 		if notice := r.GetTask().GetNotice(); !remark.Tell(ctx, notice) && !isAskedFor {
 			warnOnce(notice)
 		}
-		_, err = n.c.awaitFinal(ctx, r.GetTask())
+		if !hasSucceeded(r) {
+			_, err = n.c.awaitFinal(ctx, r.GetTask())
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", verb, n.name, err)
