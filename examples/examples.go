@@ -36,7 +36,7 @@ var All = []Example{
 	{"crawler-sim", "a job that grows while it runs", "farm map --call Start --fold index:Add --in start.jsonl crawler.go"},
 	{"regression", "matrices of gonum in a namespace", "sh run.sh"},
 	{"heat", "namespaces that exchange messages, as with MPI", "sh run.sh"},
-	{"descent", "a loop that ends when it has converged", "sh run.sh"},
-	{"stencil", "a loop of compiled methods that exchange messages; needs Go", "sh run.sh"},
+	{"descent", "shared parameters, a barrier and a reduction", "sh run.sh"},
+	{"stencil", "a compiled program with methods and messages; needs Go", "sh run.sh"},
 	{"accounts", "a deployed service; needs Go", "farm deploy --ns 'acct-*=Account' ./bank && farm call acct-7 Account.Deposit 100"},
 }
