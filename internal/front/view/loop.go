@@ -133,10 +133,10 @@ func LoopWarning(ctx context.Context, c *tasks.Client, names []string) (string, 
 func otherCodeWarning(l *tasks.Loop) string {
 	switch {
 	case l.StoreEvery > 0 && l.State == tasks.Running:
-		const text = "warning: loop %s runs in these namespaces, so this code waits for a store, and its changes affect the later rounds"
+		const text = "warning: loop %s runs in these namespaces, so new code waits for a store, and its changes affect the later rounds"
 		return fmt.Sprintf(text, l.ID)
 	case hasUnstoredRounds(l):
 		return "warning: " + LoopSummary(l)
 	}
-	return fmt.Sprintf("warning: %s, so this code sees and changes the values of an unfinished round", LoopSummary(l))
+	return fmt.Sprintf("warning: %s, so new code sees and changes the values of an unfinished round", LoopSummary(l))
 }
