@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +24,8 @@ func TestGeneratedEditsOfPrograms(t *testing.T) {
 	const function = "func() version {\n%svar want Root\n%sreturn version{&want, []any{%s}, func(v any) bool { x := v.(*Root); return x != nil && %s }}\n}"
 	var source strings.Builder
 	source.WriteString("package main\n\nvar edits = []edit{\n")
-	for seed := range seeds.Range(200, 1000) {
+	const splitsPointer = 1682067797665907210 // one of two equal pointers in interfaces gets another type
+	for _, seed := range slices.AppendSeq([]uint64{splitsPointer}, seeds.Range(200, 1000)) {
 		onlyPlain := seed%3 == 0
 		old, now := generateEdit(seed, onlyPlain)
 		fmt.Fprintf(&source, "{%q, %t", fmt.Sprintf("seed %d:\n%s%sbecomes\n%s", seed, old.types, old.statements, now.types), onlyPlain)
