@@ -705,6 +705,9 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 			}
 		case scheduler.TaskEnded:
 			c.taskEnded(e.Task)
+			if k := c.tasks[e.Task.ID]; k.step != nil && k.endedBadly() { // an unfinished resumption can reach it at once
+				c.followResumption(k)
+			}
 		case scheduler.JobEnded:
 			c.jobEnded(e.Job)
 		}
@@ -906,7 +909,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 	if k.position < d.lastPosition && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
-	d.lastPosition = max(d.lastPosition, k.position)
+	d.lastPosition = max(d.lastPosition, k.placeInLine())
 	if k.work.shares() {
 		return
 	}

@@ -85,7 +85,8 @@ func (c *checker) checkRemains() {
 		return c.tasks[id].step != nil || !c.tasks[id].isFromOutside
 	})
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
-		isInKey := func(id string) bool { return strings.Contains(key+"/", id+"/") }
+		path := strings.ReplaceAll(key, ":", "/") + "/" // in the key of an earlier attempt, a colon ends the ID
+		isInKey := func(id string) bool { return strings.Contains(path, id+"/") }
 		if slices.ContainsFunc(c.spent, isInKey) && !slices.ContainsFunc(kept, isInKey) {
 			c.w.fail("growth", "the record %q outlasts its task", key)
 		}

@@ -125,6 +125,9 @@ func (c *checker) checkReturn(x *scheduler.WorkerUp, r scheduler.Result) {
 	}
 	for _, task := range slices.Sorted(maps.Keys(c.returns.lost)) {
 		id, t := c.returns.lost[task].id, c.state.Task(task)
+		if t == nil { // its loop has dropped the stretch
+			continue
+		}
 		if id.worker != x.Worker || id.incarnation != x.Incarnation || t.State == scheduler.Running && t.Attempt == id.number {
 			continue
 		}

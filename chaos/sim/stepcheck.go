@@ -32,6 +32,8 @@ type expectedStep struct {
 
 	resumed, undone, removed bool
 	tookBack                 bool // an undo has taken back more than failed cells
+	undoneWithLoop           bool // in a member where it has repaired that loop
+	openings                 int
 
 	// These lists of a plain step have an element for each member.
 	cells     []*expectedTask
@@ -101,6 +103,7 @@ func (c *checker) followOpenStep(cmd *scheduler.OpenStep) {
 		c.w.fail("undo", "the undone step %s is open again", x.id)
 	}
 	x.undone = false
+	x.openings++
 	x.resumed = x.resumed || cmd.Resume
 	if x.loop != nil {
 		x.loop.rounds, x.loop.stopped = int(cmd.Rounds), false
@@ -136,6 +139,21 @@ func (c *checker) followCell(x *expectedStep, k *expectedTask, code scheduler.Co
 	}
 }
 
+// placeInLine returns the position of a task. The cell of a plain step takes the position of the first
+// message that waits for it, and so passes the tasks behind that message.
+func (k *expectedTask) placeInLine() int {
+	place := k.position
+	if k.step == nil || k.step.loop != nil || k.work.op != opCell {
+		return place
+	}
+	for _, m := range k.step.unfinished() {
+		if m.namespace == k.namespace {
+			place = min(place, m.position)
+		}
+	}
+	return place
+}
+
 // addToStep adds a message, or a cell of a loop. The step decides when it enters its line.
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
@@ -165,19 +183,24 @@ func (c *checker) addStepMessages(k *expectedTask) {
 func (c *checker) findStepTasks() {
 	for _, x := range c.allSteps {
 		for _, k := range x.failures() {
-			if t := c.state.Task(k.id); t == nil || t.State.Final() {
-				continue
-			}
-			if !x.resumed {
-				c.w.fail("retry", "task %s runs again, although nobody has resumed step %s", k.id, x.id)
-			}
-			c.w.stats.repaired++
-			c.taskRetried(k.id)
+			c.followResumption(k)
 		}
 		if x.loop != nil && !x.isGivenUp() && !x.isStretched() {
 			c.findCells(x)
 		}
 	}
+}
+
+// followResumption follows a failed or cancelled task of a step, if farm has let it run again.
+func (c *checker) followResumption(k *expectedTask) {
+	if t := c.state.Task(k.id); t == nil || t.State.Final() {
+		return
+	}
+	if !k.step.resumed {
+		c.w.fail("retry", "task %s runs again, although nobody has resumed step %s", k.id, k.step.id)
+	}
+	c.w.stats.repaired++
+	c.taskRetried(k.id)
 }
 
 // stepTaskEnded follows a cell or message that became final.

@@ -13,6 +13,9 @@ import (
 type layer struct {
 	step   *expectedStep     // nil for any other work
 	before map[string]string // nil if the namespace did not exist
+
+	repairs  *expectedStep // the failed loop whose undo takes this layer with it
+	openings int           // of that loop, at the time of the repair
 }
 
 // addLayer follows a task that has changed its namespace.
@@ -21,9 +24,36 @@ func (c *checker) addLayer(k *expectedTask, before map[string]string) {
 	if x != nil && !slices.Contains(x.group, k.namespace) {
 		x = nil
 	}
-	if len(list) == 0 || list[len(list)-1].step != x {
-		c.layers[k.namespace] = append(list, layer{x, before})
+	if x != nil && len(list) > 0 && list[len(list)-1].step == x {
+		return
 	}
+	added := layer{step: x, before: before}
+	if loop := failedLoopBelow(list); loop != nil && k.isChangeByUser() {
+		added.repairs, added.openings = loop, loop.openings
+	}
+	c.layers[k.namespace] = append(list, added)
+}
+
+// failedLoopBelow returns the failed loop that only repairs have followed in a namespace, or nil.
+func failedLoopBelow(list []layer) *expectedStep {
+	for _, l := range slices.Backward(list) {
+		switch x := l.step; {
+		case l.repairs != nil:
+		case x != nil && x.loop != nil && len(x.failures()) > 0:
+			return x
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+// isChangeByUser reports whether a task is a set, or a cell outside all loops.
+func (k *expectedTask) isChangeByUser() bool {
+	if k.step != nil {
+		return k.step.loop == nil && k.work.op == opCell
+	}
+	return !k.isFromOutside && (k.kind == scheduler.Run || k.kind == scheduler.Patch)
 }
 
 // layersSince returns the layers of a namespace from the first one of a step on. A removed
@@ -36,15 +66,22 @@ func (c *checker) layersSince(x *expectedStep, name string) []layer {
 	return c.layers[name][i:]
 }
 
+// canRestore reports whether only a step and its repairs have changed a namespace since the step began.
+// A repair counts only after the loop has continued.
 func (c *checker) canRestore(x *expectedStep, name string) bool {
 	list := c.layersSince(x, name)
-	return len(list) == 1 && list[0].before != nil
+	isOtherWork := func(l layer) bool { return l.step != x && l.repairs != x }
+	if len(list) == 0 || list[0].before == nil || slices.ContainsFunc(list, isOtherWork) {
+		return false
+	}
+	last := list[len(list)-1]
+	return last.step == x || last.openings < x.openings || len(x.failures()) == 0
 }
 
 // followUndo checks the answer to an undo, and lets the client restore the members.
 func (c *checker) followUndo(x *expectedStep, r scheduler.Result) {
 	var changed []int
-	isPossible := true
+	isPossible := !x.undoneWithLoop
 	for position, name := range x.group {
 		if c.layersSince(x, name) != nil {
 			changed = append(changed, position)
@@ -110,10 +147,15 @@ func (c *checker) restoreEnded(k *expectedTask) {
 	case !isPossible:
 		c.w.fail("undo", "the undo of step %s loses other work in %s", x.id, name)
 	}
-	d, last := c.namespace(name), len(c.layers[name])-1
-	d.items = c.layers[name][last].before
+	d, undone := c.namespace(name), c.layersSince(x, name)
+	d.items = undone[0].before
 	d.versions = append(d.versions, d.items)
-	c.layers[name] = c.layers[name][:last]
+	for _, l := range undone {
+		if l.step != nil && l.step != x {
+			l.step.undoneWithLoop = true
+		}
+	}
+	c.layers[name] = c.layers[name][:len(c.layers[name])-len(undone)]
 	c.followChange(k, name, d.version()-1)
 	c.w.stats.restored++
 }
