@@ -128,7 +128,7 @@ func (o *operator) shrinkBacklog(advice) {
 // checkWaitsSeen checks that the status reports the tasks that wait for memory.
 func (o *operator) checkWaitsSeen(problems []*api.Problem) {
 	namesThem := func(p *api.Problem) bool { return strings.Contains(p.Message, "for memory of the nodes") }
-	if n := o.countMemoryWaits(); n > 0 && !slices.ContainsFunc(problems, namesThem) {
+	if n := o.countMemoryWaits(o.clock); n > 0 && !slices.ContainsFunc(problems, namesThem) {
 		o.w.fail("unseen", "%d tasks wait for memory, but the status has %v", n, problems)
 	}
 }
@@ -220,7 +220,8 @@ func (c *checker) followDiscarded(x *scheduler.Complete, b priorState) bool {
 	return true
 }
 
-func (c *checker) countMemoryWaits() (n int) {
+// countMemoryWaits returns the number of tasks whose wait for memory lasts beyond now.
+func (c *checker) countMemoryWaits(now int64) (n int) {
 	if c.w.stats.discarded == 0 {
 		return 0
 	}
@@ -228,7 +229,8 @@ func (c *checker) countMemoryWaits() (n int) {
 		if k.final != 0 || k.discarded == 0 {
 			continue
 		}
-		if t := c.state.Task(k.id); t.Attempt == k.discarded && t.NotBefore > c.clock {
+		t := c.state.Task(k.id) // nil if its step has just removed it
+		if t != nil && t.Attempt == k.discarded && t.NotBefore > now {
 			n++
 		}
 	}
@@ -238,14 +240,14 @@ func (c *checker) countMemoryWaits() (n int) {
 // advance begins an entry. While memory is free, each second must end a wait for it.
 func (c *checker) advance(now int64) {
 	const second = int64(time.Second)
-	waits := c.countMemoryWaits()
+	waits := c.countMemoryWaits(now)
 	mustRelease := waits > 0 && percentOf(c.state.Memory()) < 100
 	if next := c.state.NextDeadline(); mustRelease && (next == 0 || next > c.clock+second) {
 		c.w.fail("release", "%d tasks wait for memory that is free, and farm asks for no entry", waits)
 	}
 	c.state.Advance(now)
 	switch {
-	case !mustRelease || c.countMemoryWaits() < waits:
+	case !mustRelease || c.countMemoryWaits(now) < waits:
 		c.idleSeconds = 0
 	case now/second > c.clock/second:
 		c.idleSeconds++
