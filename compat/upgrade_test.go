@@ -20,7 +20,12 @@ var (
 		released.Level2: {"checkpoint", "checkpoint limits", "inspected and removed job"},
 		released.Level3: {"inspected and removed job"},
 	}
-	needLeader = map[released.Release][]string{released.Level1: {"content", "states", "any bytes", "context", "last failure", "deadline exceeded"}}
+	// A leader before 0.3 can declare a worker lost between its registration and its session. The
+	// worker then returns, but a drain in the meantime does not find it.
+	needLeader = map[released.Release][]string{
+		released.Level1: {"content", "states", "any bytes", "context", "last failure", "deadline exceeded", "drained worker"},
+		released.Level2: {"drained worker"},
+	}
 )
 
 // Both versions use the same namespace, and a task that waits during the upgrade continues afterwards.
