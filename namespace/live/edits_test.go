@@ -21,22 +21,19 @@ import (
 // The program in testdata/edits covers the fields of methods, declared variables and messages.
 // Reflection cannot make named types, so the test compiles it with the generated versions.
 func TestGeneratedEditsOfPrograms(t *testing.T) {
-	const function = "func() version {\n%svar want Root\n%sreturn version{&want, []any{%s}, func(v any) bool { x := v.(*Root); return x != nil && %s }}\n}"
 	var source strings.Builder
 	source.WriteString("package main\n\nvar edits = []edit{\n")
 	const splitsPointer = 1682067797665907210 // one of two equal pointers in interfaces gets another type
 	for _, seed := range slices.AppendSeq([]uint64{splitsPointer}, seeds.Range(200, 1000)) {
 		onlyPlain := seed%3 == 0
 		old, now := generateEdit(seed, onlyPlain)
-		fmt.Fprintf(&source, "{%q, %t", fmt.Sprintf("seed %d:\n%s%sbecomes\n%s", seed, old.types, old.statements, now.types), onlyPlain)
-		for _, v := range []editVersion{old, now} {
-			samples := ""
-			for line := range strings.Lines(v.types) {
-				samples += "(*" + strings.Fields(line)[1] + ")(nil), "
-			}
-			fmt.Fprintf(&source, ", "+function, v.types, v.statements, samples, v.shares)
-		}
-		source.WriteString("},\n")
+		writeEdit(&source, fmt.Sprint("seed ", seed), onlyPlain, old, now)
+	}
+	for _, e := range splittingEdits {
+		const root = "type Euros float64\ntype Name string\ntype Root struct{ F float64; S string; N int; A any }\n"
+		old := editVersion{types: root + "type H " + e.old + "\n", statements: e.build + "; want.A = h\n", shares: "true"}
+		now := editVersion{types: root + "type H " + e.now + "\n", statements: "want.A = " + e.want + "\n", shares: e.isSplit}
+		writeEdit(&source, e.name, false, old, now)
 	}
 	dir := t.TempDir()
 	file, overlay := filepath.Join(dir, "edits.go"), filepath.Join(dir, "overlay.json")
@@ -51,6 +48,57 @@ func TestGeneratedEditsOfPrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// splittingEdits change the type of one of two places that share memory, and keep its layout. The places are in a type H
+// in an interface, and the root has the old type too. The generator makes no such pointers, slices and keys.
+var splittingEdits = []struct{ name, old, now, build, want, isSplit string }{
+	{
+		name:    "pointer to a field",
+		old:     "struct{ X int; P *int }",
+		now:     "struct{ X int64; P *int }",
+		build:   "h := &H{X: 1}; h.P = &h.X",
+		want:    "&H{1, new(1)}",
+		isSplit: "func(h *H) bool { *h.P++; return h.X == 1 }(x.A.(*H))",
+	},
+	{
+		name:    "slice of a field",
+		old:     "struct{ X [2]float64; P []float64 }",
+		now:     "struct{ X [2]Euros; P []float64 }",
+		build:   "h := &H{X: [2]float64{1, 2}}; h.P = h.X[1:]",
+		want:    "&H{[2]Euros{1, 2}, []float64{2}}",
+		isSplit: "func(h *H) bool { h.P[0]++; return h.X[1] == 2 }(x.A.(*H))",
+	},
+	{
+		name:    "struct without a name",
+		old:     "struct{ P, Q *struct{ X float64 } }",
+		now:     "struct{ P *struct{ X float64 }; Q *struct{ X Euros } }",
+		build:   "p := &struct{ X float64 }{1}; h := &H{p, p}",
+		want:    "&H{&struct{ X float64 }{1}, &struct{ X Euros }{1}}",
+		isSplit: "func(h *H) bool { h.P.X++; return h.Q.X == 1 }(x.A.(*H))",
+	},
+	{
+		name:    "key of a map",
+		old:     "struct{ P, Q map[string]float64 }",
+		now:     "struct{ P map[string]float64; Q map[Name]float64 }",
+		build:   `m := map[string]float64{"a": 1}; h := &H{m, m}`,
+		want:    `&H{map[string]float64{"a": 1}, map[Name]float64{"a": 1}}`,
+		isSplit: `func(h *H) bool { h.P["a"]++; return h.Q["a"] == 1 }(x.A.(*H))`,
+	},
+}
+
+// writeEdit writes an element of the variable edits in testdata/edits.
+func writeEdit(source *strings.Builder, name string, onlyPlain bool, old, now editVersion) {
+	const function = "func() version {\n%svar want Root\n%sreturn version{&want, []any{%s}, func(v any) bool { x := v.(*Root); return x != nil && %s }}\n}"
+	fmt.Fprintf(source, "{%q, %t", fmt.Sprintf("%s:\n%s%sbecomes\n%s", name, old.types, old.statements, now.types), onlyPlain)
+	for _, v := range []editVersion{old, now} {
+		samples := ""
+		for line := range strings.Lines(v.types) {
+			samples += "(*" + strings.Fields(line)[1] + ")(nil), "
+		}
+		fmt.Fprintf(source, ", "+function, v.types, v.statements, samples, v.shares)
+	}
+	source.WriteString("},\n")
 }
 
 func TestGeneratedEditsOfCells(t *testing.T) {

@@ -92,7 +92,7 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	}
 	if now.Elem != nil {
 		p.Elem = e.plan(d.Elem, now.Elem)
-		if p.Elem == nil || e.targetNeedsConversion(d, now) {
+		if p.Elem == nil {
 			return e.misfit(d, now)
 		}
 	}
@@ -124,20 +124,7 @@ func (e *oldTypePlanner) misfit(d *TypeDesc, now *Plan) *Plan {
 // Otherwise a *float64 and a *Euros could share their target, which Encode would refuse at the end
 // of each call. A cell gets that refusal at once, and so keeps its old types.
 func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
-	return e.inProgram && e.known[i].HasRefs && e.known[i].ID != now.ID
-}
-
-// targetNeedsConversion is needsConversion for a described pointer, slice or map whose elements
-// have had a known type, perhaps within arrays.
-func (e *oldTypePlanner) targetNeedsConversion(d *TypeDesc, now *Plan) bool {
-	if !e.inProgram || d.Kind == Array {
-		return false
-	}
-	i, target := d.Elem, now.Elem
-	for i >= len(e.known) && target.Kind == Array {
-		i, target = e.descs[i-len(e.known)].Elem, target.Elem
-	}
-	return i < len(e.known) && e.known[i].ID != target.ID
+	return e.inProgram && e.known[i].ID != now.ID
 }
 
 // fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides the size.
