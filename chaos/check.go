@@ -216,7 +216,7 @@ func (x *run) checkOutcome(o *Op, i *tasks.Info) bool {
 		}
 	case kind == "lost" && len(i.Causes) > lossesAllowed:
 	case kind == "dependency" && o.Kind == opNext: // checkAfter checks these tasks
-	case kind == "crash" && slices.Contains(x.scenario.Faults, "kill-context"):
+	case kind == "crash" && x.childrenKilled.Load() > 0:
 		return true
 	default:
 		x.violate(promiseBlame, "task %s, a %s, ended %s: %v, causes %q", o.Task, o.Kind, i.State, i.Error, i.Causes)
