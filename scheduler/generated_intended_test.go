@@ -48,6 +48,12 @@ var intendedDifferences = []intendedDifference{
 			isMessage := before != nil && now != nil && now.Origin() != ""
 			return d.aspect == limits && isMessage && now.Requirements() != nil && !bookedFor(before).Covers(bookedFor(now))
 		}},
+	{"a resumption gives corrected code to a part that has a checkpoint",
+		"loop, objects, checkpoint, failure, resumption, second method", func(d difference) bool {
+			before, now := d.tasks()
+			isPart := before != nil && now != nil && now.Parent == "" && d.action == "loop"
+			return d.aspect == taskBody && isPart && d.released.s.HasCheckpoint(before.ID) && !d.newest.s.HasCheckpoint(now.ID)
+		}},
 	{"the messages of a loop get its retries",
 		"loop, message, retries", func(d difference) bool {
 			before, now := d.tasks()
@@ -89,6 +95,12 @@ var intendedDifferences = []intendedDifference{
 		"map, failure, remove", func(d difference) bool {
 			_, now := d.tasks()
 			return d.aspect == taskState && d.before == "" && now != nil && now.Handling() == Dismissed
+		}},
+	{"a failure that a retry has replaced is no problem",
+		"map, failure, retry a job", func(d difference) bool {
+			isReplaced := func(t *TaskRecord) bool { return t.Handling() == Replaced }
+			isSolved := d.aspect == statusLine && d.name == "of the kind failed" && d.now == ""
+			return isSolved && slices.ContainsFunc(d.newest.finished(), isReplaced)
 		}},
 }
 

@@ -31,6 +31,7 @@ const (
 	taskState  aspect = "the state of task"
 	priority   aspect = "the priority of task"
 	limits     aspect = "the resources, timeout and retries of task"
+	taskBody   aspect = "the body of task"
 	lineOrder  aspect = "the order of the tasks in namespace"
 	content    aspect = "the content of namespace"
 	jobState   aspect = "the progress of job"
@@ -74,6 +75,7 @@ func (h *history) view() map[fact]string {
 		v[fact{taskState, id}] = t.State.String() + " " + t.Worker
 		v[fact{priority, id}] = fmt.Sprint(t.Priority)
 		v[fact{limits, id}] = fmt.Sprint(t.Requirements(), t.Timeout, t.Retries)
+		v[fact{taskBody, id}] = string(t.ReadBody())
 		if t.Namespace != "" && (t.State == Running || h.s.Waiting(t)) {
 			v[fact{lineOrder, t.Namespace}] += id + " "
 		}

@@ -88,6 +88,8 @@ func (m *mail) giveUp(selects func(*message) bool) {
 
 func (m *mail) followStep(h *history, c *ChangeStep) {
 	switch c.Change {
+	case SkipMessage:
+		m.giveUp(func(k *message) bool { return k.id == c.ID })
 	case RemoveStep:
 		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.origin, c.ID+"/r") })
 	case UndoStep:
