@@ -93,7 +93,9 @@ func (p *production) runMonth(number int) {
 	p.KillWorker()
 	p.KillLeader()
 	want, _ := p.model.state()
-	p.Each(slices.Collect(maps.Keys(want)), func(namespace string) error { return p.awaitBills(namespace, len(want[namespace].Bills)) })
+	// The accounts come in the order of their timers, so that no single wait lasts until the end of all timers.
+	returned := slices.DeleteFunc(slices.Collect(maps.Keys(want)), func(namespace string) bool { return slices.Contains(p.staying, namespace) })
+	p.Each(slices.Concat(p.staying, returned), func(namespace string) error { return p.awaitBills(namespace, len(want[namespace].Bills)) })
 }
 
 // deploy switches to a version, with the token from the guide.
