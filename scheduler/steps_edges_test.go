@@ -75,3 +75,27 @@ func TestResumptionIgnoresTheHeirOfASuccessfulCellsID(t *testing.T) {
 	s.do(&Submit{ID: "a-0", Namespace: "c2", Kind: Run, Step: "a-0"})
 	s.do(&OpenStep{ID: "a", Group: trio[:2], Resume: true})
 }
+
+// The first message to c1 waits in farm.Wait, so c1 handles the second one first, and answers it first.
+func TestPassedMessageOfALoopSendsLater(t *testing.T) {
+	for level, want := range map[uint64]string{recordedSteps: "> x first second", orderedMessages: "> x second first"} {
+		s := newStepScene(t)
+		s.state.Step(&RaiseLevel{level})
+		s.do(loopOf(1, false))
+		cell := s.state.Head("c0").ID
+		s.do(s.logReport(cell, "c1", "c1"))
+		s.do(s.logReport(s.state.Head("c1").ID))
+		s.do(s.logReport(s.state.Head("c2").ID))
+		s.end(cell+"/0", Blocked)
+		answer := func(id, text string) {
+			report := s.logReport(id, "c2")
+			report.Submits[0].Body = []byte(text)
+			s.do(report)
+		}
+		answer(cell+"/1", "second")
+		s.reload()
+		answer(cell+"/0", "first")
+		s.runHeads()
+		s.wantLog("c2", want)
+	}
+}

@@ -42,6 +42,23 @@ func (m heldMessage) Before(o heldMessage) bool {
 
 func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex }
 
+// keepOrderOfSending puts a new message of a loop behind the earlier ones of its wave on its route. Its
+// place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait.
+// Below the level orderedMessages, the routes are empty.
+func (s *State) keepOrderOfSending(t *TaskRecord) {
+	k := t.link()
+	for _, earlier := range slices.Backward(s.latecomers.ofLoops[t.route()]) {
+		if s.steps.of(earlier) != s.steps.of(t) {
+			continue
+		}
+		last := earlier.link()
+		if last.wave == k.wave && (heldMessage{t}).Before(heldMessage{earlier}) {
+			k.sender, k.parent = last.sender, last.parent
+		}
+		return
+	}
+}
+
 func (x *stepRecord) gateOf(t *TaskRecord) int {
 	if x.isLoop() {
 		return loopGate

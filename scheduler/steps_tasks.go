@@ -139,6 +139,7 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
 			x.followMessage(t)
+			s.keepOrderOfSending(t)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
 		mayBeCell := parent.Parent == "" && parent.Namespace != ""
