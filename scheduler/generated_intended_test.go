@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/source"
 	. "farm/scheduler"
 )
 
@@ -34,7 +35,7 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
-			return (d.aspect == lineOrder || d.aspect == content) && d.latecomers[d.name]
+			return (d.aspect == lineOrder || d.aspect == content) && (d.latecomers[d.name] || hasDueTimerBesideMessage(d.newest, d.name))
 		}},
 	{"an undo keeps the messages of senders that it does not restore",
 		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {
@@ -47,6 +48,13 @@ var intendedDifferences = []intendedDifference{
 			before, now := d.tasks()
 			isMessage := before != nil && now != nil && now.Origin() != ""
 			return d.aspect == limits && isMessage && now.Requirements() != nil && !bookedFor(before).Covers(bookedFor(now))
+		}},
+	{"a deployed call takes turns by the needs that its loop gives it",
+		"loop, objects, deploy, request, resources", func(d difference) bool {
+			before, now := d.tasks()
+			isOfLoop := before != nil && now != nil && strings.Contains(now.Origin(), "/r")
+			isLive := isOfLoop && !before.State.Final() && !now.State.Final()
+			return d.aspect == taskState && isLive && now.Source() == source.Reply && now.Deployment() != nil
 		}},
 	{"a resumption gives corrected code to a part that has a checkpoint",
 		"loop, objects, checkpoint, failure, resumption, second method", func(d difference) bool {
@@ -65,7 +73,7 @@ var intendedDifferences = []intendedDifference{
 			isSetup := d.aspect == taskState && d.before == "" && isFinished && !strings.Contains(d.name, "/")
 			isReset := d.aspect == answers && strings.Contains(d.newest.refusals, "back to their content")
 			isRepaired := d.aspect == answers && d.action == "undo a loop" && hasLoop(d.newest, func(x *StepDetails) bool { return x.Repaired })
-			return isReset || isRepaired || (isSetup && hasLoop(d.newest, func(*StepDetails) bool { return true }))
+			return isReset || isRepaired || (isSetup && d.newest.tookEffect["loop"])
 		}},
 	{"a loop passes a wave that has lost all its tasks",
 		"loop, objects, request, relative deadline, wait for days", func(d difference) bool {
@@ -99,7 +107,7 @@ var intendedDifferences = []intendedDifference{
 	{"a failure that a retry has replaced is no problem",
 		"map, failure, retry a job", func(d difference) bool {
 			isReplaced := func(t *TaskRecord) bool { return t.Handling() == Replaced }
-			isSolved := d.aspect == statusLine && d.name == "of the kind failed" && d.now == ""
+			isSolved := d.aspect == statusLine && d.name == "of the kind failed" && d.now == strings.TrimPrefix(d.before, "tasks; ")
 			return isSolved && slices.ContainsFunc(d.newest.finished(), isReplaced)
 		}},
 }
@@ -111,6 +119,20 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	return slices.ContainsFunc([]string{loop, cell[:max(strings.LastIndex(cell, "-"), 0)]}, func(id string) bool {
 		x := h.s.StepInfo(id, nil)
 		return x != nil && x.Undone
+	})
+}
+
+// hasDueTimerBesideMessage reports whether one task has sent a message of a step to a namespace, and also one whose
+// start time has passed. The latter can follow the former within one command, which latecomers does not notice.
+func hasDueTimerBesideMessage(h *history, namespace string) bool {
+	senders := map[string]bool{}
+	for _, t := range h.live() {
+		if t.Namespace == namespace && t.Origin() != "" {
+			senders[t.Parent] = true
+		}
+	}
+	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+		return t.Namespace == namespace && t.Origin() == "" && senders[t.Parent] && t.NotBefore <= h.s.Clock
 	})
 }
 

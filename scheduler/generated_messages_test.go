@@ -153,6 +153,13 @@ func (m *mail) find(id string) int {
 
 // ofEndedSteps returns the messages to a namespace from the cells of steps that have ended.
 func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
+	// The sender of a message is unknown if it has a dependency, or is older than a restore.
+	isUnknownOfLoop := func(t *TaskRecord) bool {
+		return t.Namespace == namespace && strings.Contains(t.Origin(), "/r") && m.find(t.ID) < 0
+	}
+	if slices.ContainsFunc(h.live(), isUnknownOfLoop) {
+		return nil
+	}
 	behindLoop := map[string]bool{} // by sender; the manual allows other tasks to pass such messages
 	for _, k := range m.open {
 		if k.to != namespace {

@@ -344,7 +344,9 @@ func (a *attempt) submitSubtask() {
 		c.Job = a.task.Job
 	}
 	a.with(c, timeOptions, relationOptions)
-	if n := len(a.Submits); n > 0 && c.Options.After == nil && a.uses("dependency", 3) {
+	n := len(a.Submits)
+	knowsLastID := n > 0 && !slices.Contains(a.Replies, a.Submits[n-1].ID) // code does not get the ID of a reply
+	if knowsLastID && c.Options.After == nil && a.uses("dependency", 3) {
 		c.Options.After, c.Options.AfterWhen = []string{a.Submits[n-1].ID}, When(1+a.roll("when", 3))
 	}
 	a.Submits = append(a.Submits, c)

@@ -106,8 +106,8 @@ func (h *history) submitCell(step *OpenStep, namespace string) {
 	}
 	c := h.with(h.code(x.CellIDs[position], namespace), timeOptions, relationOptions)
 	c.Step = step.ID
-	isOwnMessage := func(id string) bool { return strings.HasPrefix(id, step.ID) && strings.Contains(id, "/") }
-	if slices.ContainsFunc(c.Options.After, isOwnMessage) { // farm does not detect that the two can wait for each other
+	isMessage := func(id string) bool { return strings.Contains(id, "/") }
+	if slices.ContainsFunc(c.Options.After, isMessage) { // farm does not detect that the two can wait for each other
 		c.Options.After, c.Options.AfterWhen = nil, 0
 	}
 	if step.Resume {

@@ -158,8 +158,9 @@ func (w *stretchWatch) find(number uint64) *watchedStretch {
 
 func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 	d := h.drafts[attemptOf(t)]
+	_, _, group := h.s.RoundOf(t)
 	for _, k := range w.open {
-		isOwn := strings.HasPrefix(t.ID, k.loop+"/")
+		isOwn := strings.HasPrefix(t.ID, k.loop+"/") && len(group) > 0 // a timer belongs to no round
 		concernsTask := isOwn || slices.Contains(k.group, t.Namespace)
 		if k.number != d.Stretch && !k.isDecided() && concernsTask {
 			h.fail(passedDraft, "%s starts in %q during stretch %d", t.ID, t.Namespace, k.number)
@@ -170,7 +171,6 @@ func (w *stretchWatch) followAssignment(h *history, t *TaskRecord) {
 	}
 	k := w.find(d.Stretch)
 	if k == nil {
-		_, _, group := h.s.RoundOf(t)
 		loop, _, _ := strings.Cut(t.ID, "/")
 		k = &watchedStretch{number: d.Stretch, loop: loop, group: group, members: map[string]*memberDraft{}}
 		for _, name := range group {
