@@ -39,11 +39,14 @@ func (d dice) pick(name string, ids []string) (chosen string) {
 }
 
 // stableID removes the serial number from the ID of a loop's task, as in "l/r1-0-5z/2". That
-// number depends on all earlier tasks.
+// number depends on all earlier tasks. So does the one in "a/r19/2", a subtask of a reused ID.
 func stableID(id string) string {
 	loop, rest, _ := strings.Cut(id, "/r")
 	cell, message, _ := strings.Cut(rest, "/")
 	serial := strings.LastIndex(cell, "-")
+	if serial < 0 && message != "" {
+		return loop + "/r/" + message
+	}
 	if serial < 0 {
 		return id
 	}

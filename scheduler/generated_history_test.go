@@ -254,7 +254,9 @@ func (h *history) do(c Command) Result {
 	if other := results[len(results)-1]; r != other {
 		h.abort(diverged, "the answer is %+v, and after a restart %+v", r, other)
 	}
-	h.answers = append(h.answers, r.Code)
+	if r.Code != Missing || !r.Passing { // no user sees that a report has waited for the next entry
+		h.answers = append(h.answers, r.Code)
+	}
 	if r.Code == OK {
 		for _, feature := range h.used {
 			h.noteEffect(feature, true)

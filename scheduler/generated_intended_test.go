@@ -37,6 +37,11 @@ var intendedDifferences = []intendedDifference{
 		"step, killed client, call a sender, message", func(d difference) bool {
 			return (d.aspect == lineOrder || d.aspect == content) && (d.latecomers[d.name] || hasDueTimerBesideMessage(d.newest, d.name))
 		}},
+	{"a loop keeps the order of a sender in which a task has waited",
+		"loop, burst of messages, wait for a change", func(d difference) bool {
+			isReordered := d.aspect == lineOrder && strings.Count(d.before, "/r") == strings.Count(d.now, "/r")
+			return isReordered && strings.Contains(d.now, "/r") && d.newest.tookEffect["wait for a change"]
+		}},
 	{"an undo keeps the messages of senders that it does not restore",
 		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {
 			before, now := d.tasks()
@@ -122,18 +127,14 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	})
 }
 
-// hasDueTimerBesideMessage reports whether one task has sent a message of a step to a namespace, and also one whose
-// start time has passed. The latter can follow the former within one command, which latecomers does not notice.
+// hasDueTimerBesideMessage reports whether a namespace has a message, and also a timer whose start time has
+// passed. The timer can follow a withheld message within one command, which latecomers does not notice.
 func hasDueTimerBesideMessage(h *history, namespace string) bool {
-	senders := map[string]bool{}
-	for _, t := range h.live() {
-		if t.Namespace == namespace && t.Origin() != "" {
-			senders[t.Parent] = true
-		}
+	isMessage := func(t *TaskRecord) bool { return t.Namespace == namespace && t.Origin() != "" }
+	isDueTimer := func(t *TaskRecord) bool {
+		return t.Namespace == namespace && t.Parent != "" && t.Origin() == "" && t.NotBefore <= h.s.Clock
 	}
-	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
-		return t.Namespace == namespace && t.Origin() == "" && senders[t.Parent] && t.NotBefore <= h.s.Clock
-	})
+	return slices.ContainsFunc(h.live(), isMessage) && slices.ContainsFunc(h.live(), isDueTimer)
 }
 
 // hasLoop reports whether the farm remembers a loop that fulfils a condition.

@@ -55,6 +55,10 @@ func (m *mail) followCommand(h *history, e *event) {
 	switch c := e.command.(type) {
 	case *Submit:
 		m.cells[c.ID], m.ahead[c.ID] = c.Step, m.ofEndedSteps(h, c.Namespace)
+		isForCell := func(k *message) bool { return k.to == c.Namespace && m.cells[k.origin] == c.Step }
+		if c.Step != "" && slices.ContainsFunc(m.open, isForCell) { // the cell takes the place of that message
+			delete(m.ahead, c.ID)
+		}
 	case *Complete:
 		m.followReport(h, c, e.effects)
 	case *Cancel:
@@ -222,13 +226,20 @@ func (m *mail) followSuccess(h *history, t *TaskRecord) {
 	}
 	arrived := m.open[i]
 	for _, k := range m.open[:i] {
-		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
+		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn) && !areOfTwoLoops(k, arrived)
 		if mustLead && arrived.inOrder && k.from == arrived.from && k.to == arrived.to {
 			h.fail(overtakenBySender, "%s has sent %s and then %s to %s, but the latter has run first", k.from, k.id, t.ID, k.to)
 		}
 	}
 	arrived.inOrder = false
 	m.open = slices.Delete(m.open, i, i+1)
+}
+
+// areOfTwoLoops reports whether two messages belong to different loops, which do not wait for each other.
+func areOfTwoLoops(a, b *message) bool {
+	first, _, isOfLoop := strings.Cut(a.origin, "/r")
+	second, _, alsoOfLoop := strings.Cut(b.origin, "/r")
+	return isOfLoop && alsoOfLoop && first != second
 }
 
 // isSettled checks a message that has failed or was cancelled, and reports whether it needs no

@@ -150,8 +150,11 @@ func (u *turns) competes(h *history, t *TaskRecord) bool {
 		return true
 	}
 	_, isKnown := u.priority[t.Job]
-	return isKnown && t.InputSpan().Count > 0 && t.Options.Key == ""
+	return isKnown && t.InputSpan().Count > 0 && optionsOf(t).Key == ""
 }
+
+// optionsOf is never nil. The task that repeats a single input can lack options.
+func optionsOf(t *TaskRecord) *TaskOptions { return cmp.Or(t.Options, &TaskOptions{}) }
 
 func (u *turns) priorityOf(t *TaskRecord) int32 {
 	if t.Job != "" {
@@ -167,7 +170,7 @@ func (u *turns) areRivals(h *history, started, t *TaskRecord) bool {
 		return false
 	}
 	isAlike := (t.Job == "") == (started.Job == "") && u.priorityOf(t) == u.priorityOf(started)
-	hasSameWorkers := t.Options.Queue == started.Options.Queue && slices.Equal(t.Needs(), started.Needs())
+	hasSameWorkers := optionsOf(t).Queue == optionsOf(started).Queue && slices.Equal(t.Needs(), started.Needs())
 	isFree := !h.s.WaitReasons().Of(t).Limited && (t.Job == "" || !u.troubled[t.Job])
 	return isAlike && hasSameWorkers && isFree && h.s.Worker(started.Worker).By == ""
 }
