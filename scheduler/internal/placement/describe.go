@@ -60,10 +60,10 @@ func (d Describer) WaitsFor(t *Task) string {
 	if sub.job.isHeld() {
 		return "job " + sub.job.name + ", it is held"
 	}
-	if k := t.bucket.key; k != nil && k.limiter.blocked {
+	if k := t.bucket.key; k != nil && k.limiter.isStillBlocked(p.now) {
 		return "key " + k.name + " of queue " + k.limiter.queue.name + k.limiter.reason(p.now)
 	}
-	if l := &t.bucket.subqueue.queue.limiter; l.blocked {
+	if l := &t.bucket.subqueue.queue.limiter; l.isStillBlocked(p.now) {
 		return "queue " + l.queue.name + l.reason(p.now)
 	}
 	if sub.heldByJob() {
@@ -106,6 +106,10 @@ func (w *Worker) keptFrom(r *requirement, now int64) bool {
 	}
 	return r == nil || w.offer.Covers(r.Amounts) && w.outlives(r, now)
 }
+
+// isStillBlocked is false once a rate allows the next attempt. A limiter without candidates has no
+// timer, so its field blocked then remains set until the next candidate comes.
+func (l *limiter) isStillBlocked(now int64) bool { return l.blocked && (l.until == 0 || l.until > now) }
 
 // reason describes why the limiter is blocked.
 func (l *limiter) reason(now int64) string {
