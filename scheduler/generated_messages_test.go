@@ -226,8 +226,14 @@ func (m *mail) followSuccess(h *history, t *TaskRecord) {
 	}
 	arrived := m.open[i]
 	for _, k := range m.open[:i] {
-		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn) && !areOfTwoLoops(k, arrived)
-		if mustLead && arrived.inOrder && k.from == arrived.from && k.to == arrived.to {
+		if k.from != arrived.from || k.to != arrived.to {
+			continue
+		}
+		if areOfTwoLoops(k, arrived) { // later messages can be waiting behind k
+			break
+		}
+		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
+		if mustLead && arrived.inOrder {
 			h.fail(overtakenBySender, "%s has sent %s and then %s to %s, but the latter has run first", k.from, k.id, t.ID, k.to)
 		}
 	}
