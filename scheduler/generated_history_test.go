@@ -37,7 +37,8 @@ type history struct {
 	maps        map[string]dice   // chooses the options of a map's tasks, by job
 	reads       map[AttemptRef][]Stamp
 	drafts      map[AttemptRef]Draft
-	incarnation uint64
+	incarnation uint64   // the newest
+	refused     uint64   // the newest incarnation that belongs to the farm before a restore
 	recent      [][]byte // encoded commands
 	lastStep    string
 

@@ -35,11 +35,12 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
-			return (d.aspect == lineOrder || d.aspect == content) && (d.latecomers[d.name] || hasDueTimerBesideMessage(d.newest, d.name))
+			isAffected := hasLatecomer(d.newest, d.name) || hasDueTimerBesideMessage(d.newest, d.name)
+			return d.aspect == lineOrder && isAffected
 		}},
 	{"a loop keeps the order of a sender in which a task has waited",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
-			isReordered := d.aspect == lineOrder && strings.Contains(d.before, "/r") && strings.Contains(d.now, "/r")
+			isReordered := d.aspect == lineOrder && strings.Contains(d.before+d.now, "/r")
 			return isReordered && d.newest.tookEffect["wait for a change"]
 		}},
 	{"an undo keeps the messages of senders that it does not restore",
@@ -75,10 +76,11 @@ var intendedDifferences = []intendedDifference{
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
 		"loop, prepared namespaces, wait for days", func(d difference) bool {
 			isFinished := d.now == Succeeded.String() || d.now == Failed.String()
-			isSetup := d.aspect == taskState && d.before == "" && isFinished && !strings.Contains(d.name, "/")
+			isKept := d.aspect == taskState && d.before == "" && isFinished
+			isSetup := isKept && !strings.Contains(d.name, "/") && d.newest.tookEffect["loop"]
 			isReset := d.aspect == answers && strings.Contains(d.newest.refusals, "back to their content")
 			isRepaired := d.aspect == answers && d.action == "undo a loop" && hasLoop(d.newest, func(x *StepDetails) bool { return x.Repaired })
-			return isReset || isRepaired || (isSetup && d.newest.tookEffect["loop"])
+			return isSetup || isReset || isRepaired
 		}},
 	{"a loop passes a wave that has lost all its tasks",
 		"loop, objects, request, relative deadline, wait for days", func(d difference) bool {
@@ -127,8 +129,16 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	})
 }
 
+// hasLatecomer reports whether a task waits behind a withheld message in a namespace.
+func hasLatecomer(h *history, namespace string) bool {
+	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
+		isHeldBack := t.State == Queued && !h.s.Waiting(t) && strings.Contains(h.s.WaitsFor(t), "earlier message")
+		return isHeldBack && slices.Contains(t.Namespaces(), namespace)
+	})
+}
+
 // hasDueTimerBesideMessage reports whether a namespace has a message, and also a timer whose start time has
-// passed. The timer can follow a withheld message within one command, which latecomers does not notice.
+// passed. The timer can follow a withheld message within one command, which hasLatecomer does not notice.
 func hasDueTimerBesideMessage(h *history, namespace string) bool {
 	isMessage := func(t *TaskRecord) bool { return t.Namespace == namespace && t.Origin() != "" }
 	isDueTimer := func(t *TaskRecord) bool {
@@ -155,18 +165,4 @@ func isInStalledLoop(h *history, message *TaskRecord) bool {
 	return !slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
 		return strings.HasPrefix(t.Origin(), id+"/r") && (t.State == Running || t.Blocked() || h.s.Waiting(t))
 	})
-}
-
-// latecomers has the namespaces in which a task has waited behind a withheld message during the
-// current action.
-type latecomers map[string]bool
-
-func (l latecomers) follow(h *history, _ *event) {
-	for _, t := range h.live() {
-		if t.State == Queued && !h.s.Waiting(t) && strings.Contains(h.s.WaitsFor(t), "earlier message") {
-			for _, name := range t.Namespaces() {
-				l[name] = true
-			}
-		}
-	}
 }

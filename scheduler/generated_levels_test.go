@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -134,25 +135,40 @@ func (h *history) searches() map[fact]string {
 // comparison is two farms that play one plan.
 type comparison struct {
 	released, newest *history
-	action           string // the name of the current one
-	latecomers       latecomers
-	differences      []difference // after the first action that has caused any
+	move             int          // the number of the current one
+	action           string       // its name
+	differences      []difference // the first ones
 }
 
 // movesPerSearch is the number of moves between two comparisons of the filters.
 const movesPerSearch = 30
 
+// compareLevels compares the farms after each action. The later commands of an action can replace an intended
+// difference by its consequences, so an action that leaves an unexplained one is played again, event by event.
 func compareLevels(p *plan, tracing bool) *comparison {
+	const none = -1
 	p = p.without("earlier level", "look at everything", "send damaged commands").without(newFeatures...)
-	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), latecomers: latecomers{}}
+	c := playLevels(p, tracing, none)
+	if c.isUnexplained() {
+		return playLevels(p, tracing, c.move)
+	}
+	return c
+}
+
+// playLevels plays a plan until the farms differ. During the slow move it compares them after each event.
+func playLevels(p *plan, tracing bool, slowMove int) *comparison {
+	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel)}
 	c.released.isAlone, c.newest.isAlone = true, true
 	c.released.tracing, c.newest.tracing = tracing, tracing
 	isAlike := c.compare((*history).begin, (*history).view)
 	for i := 0; isAlike && i < len(p.moves); i++ {
-		c.action = p.moves[i].name
-		clear(c.latecomers)
-		c.released.promises, c.newest.promises = []promise{}, []promise{c.latecomers} // other tests check the real ones
-		isAlike = c.compare(func(h *history) { h.act(p.moves[i]) }, (*history).view)
+		c.move, c.action = i, p.moves[i].name
+		c.released.promises, c.newest.promises = []promise{}, []promise{} // other tests check them
+		if i == slowMove {
+			isAlike = c.compareEvents(p.moves[i])
+		} else {
+			isAlike = c.compare(func(h *history) { h.act(p.moves[i]) }, (*history).view)
+		}
 		if isAlike && ((i+1)%movesPerSearch == 0 || i+1 == len(p.moves)) {
 			isAlike = c.compare(func(*history) {}, (*history).searches)
 		}
@@ -181,6 +197,42 @@ func (c *comparison) compare(do func(*history), look func(*history) map[fact]str
 	}
 	slices.SortFunc(c.differences, func(a, b difference) int { return cmp.Compare(a.String(), b.String()) })
 	return len(c.differences) == 0
+}
+
+// compareEvents lets both farms make a move, and reports whether they look alike after each event.
+func (c *comparison) compareEvents(m move) bool {
+	nextBefore, stopBefore := iter.Pull(c.released.events(m))
+	defer stopBefore()
+	nextNow, stopNow := iter.Pull(c.newest.events(m))
+	defer stopNow()
+	for {
+		_, continuedBefore := nextBefore()
+		_, continuesNow := nextNow()
+		if !c.compare(func(*history) {}, (*history).view) {
+			return false
+		}
+		if !continuedBefore && !continuesNow {
+			return true
+		}
+	}
+}
+
+// events makes a move for as long as the caller asks for its next event.
+func (h *history) events(m move) iter.Seq[*event] {
+	return func(yield func(*event) bool) {
+		h.promises = []promise{breakpoint(yield)}
+		h.guard(func() { h.act(m) })
+		h.promises = []promise{}
+	}
+}
+
+// breakpoint ends the history if it returns false.
+type breakpoint func(*event) bool
+
+func (b breakpoint) follow(h *history, e *event) {
+	if !b(e) {
+		panic(h)
+	}
 }
 
 // reasons returns those of the rows that match a difference.
