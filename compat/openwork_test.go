@@ -28,6 +28,10 @@ var changedWorks = []changedWork{
 		before: "[200,100]", across: "[200,100]", after: "[100,200]",
 	},
 	{
+		what: "the order of a loop's messages after a wait", begin: beginRelay, finish: finishRelay,
+		before: "[1,2]", across: "[2,1]", after: "[2,1]",
+	},
+	{
 		what: "the credit of a bank outside an undone step", begin: beginPayment, finish: finishPayment,
 		before: "0", across: "60", after: "60",
 	},
@@ -129,6 +133,25 @@ func finishQuotes(m *mixed, name string) string {
 	m.must(m.ResumeQueue(m.ctx, name+"-buyer"))
 	m.awaitEnd(name + "-quote-0/1")
 	return m.valueOf(name+"-buyer", "prices")
+}
+
+// beginRelay lets a loop send 1 and 2 through a relay, where 1 waits until 2 has passed.
+func beginRelay(m *mixed, name string) {
+	const source = `import "farm"; var seen []int
+func Note(n int) { seen = append(seen, n) }
+func Pass(n int, to string) { farm.Wait(n == 2 || len(seen) > 0); Note(n); farm.Send(to, "Note", n) }`
+	origin, relay, sink := name+"-origin", name+"-relay", name+"-sink"
+	group := origin + "," + relay + "," + sink
+	m.mustRun("exec", group, source)
+	m.holdBack(relay)
+	cell := fmt.Sprintf(`if farm.Namespace() == %q { for n := 1; n <= 2; n++ { farm.Send(%q, "Pass", n, %q) } }`, origin, relay, sink)
+	m.mustRun("exec", "--detach", "--id", name+"-pass", "--rounds", "1", group, cell)
+}
+
+func finishRelay(m *mixed, name string) string {
+	m.must(m.ResumeQueue(m.ctx, name+"-relay"))
+	m.mustRun("task", "wait", name+"-pass")
+	return m.valueOf(name+"-sink", "seen")
 }
 
 // beginPayment lets a step tell a bank outside its group to pay a supplier, who refuses the credit.

@@ -35,8 +35,8 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
-			isAffected := hasLatecomer(d.newest, d.name) || hasDueTimerBesideMessage(d.newest, d.name)
-			return d.aspect == lineOrder && isAffected
+			isBehind := d.aspect == obstacle && d.before == ""
+			return isBehind || (d.aspect == lineOrder && hasDueTimerBesideMessage(d.newest, d.name))
 		}},
 	{"a loop keeps the order of a sender in which a task has waited",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
@@ -94,12 +94,13 @@ var intendedDifferences = []intendedDifference{
 			isChecked := slices.Contains([]string{"deploy", "remove a deployment", "hand over a token"}, d.action)
 			return d.aspect == answers && isChecked && strings.Contains(d.newest.refusals, "loop ")
 		}},
-	{"the removal of job j leaves the tasks of a loop j.0 alone",
+	{"the removal of job j leaves the tasks of an unrelated loop or task j.0 alone",
 		"map, remove a job, loop, borrowed ID", func(d difference) bool {
-			isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, "j.0/r")
-			wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "job j has submitted task j.0/r")
-			loop := d.newest.s.StepInfo("j.0", nil)
-			return (isKept || wasRefused) && loop != nil && loop.Rounds > 0
+			isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, "j.0/")
+			wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "job j has submitted task j.0/")
+			loop, task := d.newest.s.StepInfo("j.0", nil), d.newest.s.Task("j.0")
+			isUnrelated := (loop != nil && loop.Rounds > 0) || (task != nil && task.Job == "")
+			return (isKept || wasRefused) && isUnrelated
 		}},
 	{"each fold task keeps its results",
 		"map, fold, failure, keep, retry a job", func(d difference) bool {
@@ -129,16 +130,8 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	})
 }
 
-// hasLatecomer reports whether a task waits behind a withheld message in a namespace.
-func hasLatecomer(h *history, namespace string) bool {
-	return slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
-		isHeldBack := t.State == Queued && !h.s.Waiting(t) && strings.Contains(h.s.WaitsFor(t), "earlier message")
-		return isHeldBack && slices.Contains(t.Namespaces(), namespace)
-	})
-}
-
 // hasDueTimerBesideMessage reports whether a namespace has a message, and also a timer whose start time has
-// passed. The timer can follow a withheld message within one command, which hasLatecomer does not notice.
+// passed. The timer can follow a withheld message within one command, so it shows no obstacle.
 func hasDueTimerBesideMessage(h *history, namespace string) bool {
 	isMessage := func(t *TaskRecord) bool { return t.Namespace == namespace && t.Origin() != "" }
 	isDueTimer := func(t *TaskRecord) bool {

@@ -33,6 +33,7 @@ const (
 	priority   aspect = "the priority of task"
 	limits     aspect = "the resources, timeout and retries of task"
 	taskBody   aspect = "the body of task"
+	obstacle   aspect = "the obstacle of task"
 	lineOrder  aspect = "the order of the tasks in namespace"
 	content    aspect = "the content of namespace"
 	jobState   aspect = "the progress of job"
@@ -77,8 +78,13 @@ func (h *history) view() map[fact]string {
 		v[fact{priority, id}] = fmt.Sprint(t.Priority)
 		v[fact{limits, id}] = fmt.Sprint(t.Requirements(), t.Timeout, t.Retries)
 		v[fact{taskBody, id}] = string(t.ReadBody())
-		if t.Namespace != "" && (t.State == Running || h.s.Waiting(t)) {
-			v[fact{lineOrder, t.Namespace}] += id + " "
+		switch {
+		case t.State == Running || h.s.Waiting(t):
+			for _, name := range t.Namespaces() {
+				v[fact{lineOrder, name}] += id + " "
+			}
+		case strings.Contains(h.s.WaitsFor(t), "earlier message"):
+			v[fact{obstacle, id}] = "withheld messages"
 		}
 	}
 	for _, name := range allNamespaces {
