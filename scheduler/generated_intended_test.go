@@ -25,23 +25,25 @@ var intendedDifferences = []intendedDifference{
 			before, now := d.tasks()
 			return d.aspect == priority && before != nil && now != nil && now.Job != "" && now.Priority < before.Priority
 		}},
-	{"the parts of a fold task keep its place",
+	{"the parts of a fold task keep its place and its results, which count as memory",
 		"map, fold, batches, failure", func(d difference) bool {
 			isPart := func(t *TaskRecord) bool {
 				return t.FoldOf != "" && strings.Contains(strings.TrimPrefix(t.ID, t.FoldOf), "-")
 			}
-			startsEarlier := strings.HasPrefix(d.before, "queued") && strings.HasPrefix(d.now, "running")
-			return d.aspect == taskState && startsEarlier && slices.ContainsFunc(d.newest.live(), isPart)
+			startsEarlier := d.aspect == taskState && strings.HasPrefix(d.before, "queued") && strings.HasPrefix(d.now, "running")
+			fillsMemory := d.aspect == answers && strings.Contains(d.newest.refusals, "takes no new work")
+			return (startsEarlier || fillsMemory) && slices.ContainsFunc(d.newest.live(), isPart)
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
 			isBehind := d.aspect == obstacle && d.before == ""
 			return isBehind || (d.aspect == lineOrder && hasDueTimerBesideMessage(d.newest, d.name))
 		}},
-	{"a loop keeps the order of a sender in which a task has waited",
+	{"a loop keeps the order of a sender in which a task has waited, or a request has expired",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
 			isReordered := d.aspect == lineOrder && strings.Contains(d.before+d.now, "/r")
-			return isReordered && d.newest.tookEffect["wait for a change"]
+			hasPassed := d.newest.tookEffect["wait for a change"] || d.newest.tookEffect["relative deadline"]
+			return isReordered && hasPassed
 		}},
 	{"an undo keeps the messages of senders that it does not restore",
 		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {
@@ -58,9 +60,11 @@ var intendedDifferences = []intendedDifference{
 	{"a deployed call takes turns by the needs that its loop gives it",
 		"loop, objects, deploy, request, resources", func(d difference) bool {
 			before, now := d.tasks()
-			isOfLoop := before != nil && now != nil && strings.Contains(now.Origin(), "/r")
-			isLive := isOfLoop && !before.State.Final() && !now.State.Final()
-			return d.aspect == taskState && isLive && now.Source() == source.Reply && now.Deployment() != nil
+			isLive := before != nil && now != nil && !before.State.Final() && !now.State.Final()
+			isRevised := func(t *TaskRecord) bool {
+				return t.Source() == source.Reply && t.Deployment() != nil && strings.Contains(t.Origin(), "/r")
+			}
+			return d.aspect == taskState && isLive && slices.ContainsFunc(d.newest.live(), isRevised)
 		}},
 	{"a resumption gives corrected code to a part that has a checkpoint",
 		"loop, objects, checkpoint, failure, resumption, second method", func(d difference) bool {
@@ -71,7 +75,8 @@ var intendedDifferences = []intendedDifference{
 	{"the messages of a loop get its retries",
 		"loop, message, retries", func(d difference) bool {
 			before, now := d.tasks()
-			return d.aspect == limits && before != nil && now != nil && now.Origin() != "" && before.Retries == 0 && now.Retries > 0
+			isMessage := before != nil && now != nil && strings.Count(d.name, "/") > 1 && strings.Contains(d.name, "/r")
+			return d.aspect == limits && isMessage && before.Retries == 0 && now.Retries > 0
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
 		"loop, prepared namespaces, wait for days", func(d difference) bool {
@@ -96,11 +101,13 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"the removal of job j leaves the tasks of an unrelated loop or task j.0 alone",
 		"map, remove a job, loop, borrowed ID", func(d difference) bool {
-			isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, "j.0/")
-			wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "job j has submitted task j.0/")
-			loop, task := d.newest.s.StepInfo("j.0", nil), d.newest.s.Task("j.0")
-			isUnrelated := (loop != nil && loop.Rounds > 0) || (task != nil && task.Job == "")
-			return (isKept || wasRefused) && isUnrelated
+			return slices.ContainsFunc([]string{"j.0", "j.1"}, func(id string) bool {
+				isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, id+"/")
+				wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "has submitted task "+id+"/")
+				loop, task := d.newest.s.StepInfo(id, nil), d.newest.s.Task(id)
+				isUnrelated := (loop != nil && loop.Rounds > 0) || (task != nil && task.Job == "")
+				return (isKept || wasRefused) && isUnrelated
+			})
 		}},
 	{"each fold task keeps its results",
 		"map, fold, failure, keep, retry a job", func(d difference) bool {

@@ -43,7 +43,8 @@ func (m heldMessage) Before(o heldMessage) bool {
 func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex }
 
 // keepOrderOfSending puts a new message of a loop behind the earlier ones of its wave on its route. Its
-// place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait.
+// place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait, or
+// if they are replies to requests that have expired behind its sender.
 // Below the level orderedMessages, the routes are empty.
 func (s *State) keepOrderOfSending(t *TaskRecord) {
 	k := t.link()
