@@ -38,7 +38,7 @@ type history struct {
 	reads       map[AttemptRef][]Stamp
 	drafts      map[AttemptRef]Draft
 	incarnation uint64   // the newest
-	refused     uint64   // the newest incarnation that belongs to the farm before a restore
+	lastRefused uint64   // the newest incarnation from before a restore
 	recent      [][]byte // encoded commands
 	lastStep    string
 

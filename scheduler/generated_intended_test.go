@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -39,11 +40,13 @@ var intendedDifferences = []intendedDifference{
 			isBehind := d.aspect == obstacle && d.before == ""
 			return isBehind || (d.aspect == lineOrder && hasDueTimerBesideMessage(d.newest, d.name))
 		}},
-	{"a loop keeps the order of a sender in which a task has waited, or a request has expired",
+	{"a loop keeps the order of sending after one of its messages has waited or expired",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
-			isReordered := d.aspect == lineOrder && strings.Contains(d.before+d.now, "/r")
-			hasPassed := d.newest.tookEffect["wait for a change"] || d.newest.tookEffect["relative deadline"]
-			return isReordered && hasPassed
+			isAffected := func(id string) bool {
+				loop, _, isOfLoop := strings.Cut(id, "/r")
+				return isOfLoop && d.passings[loop]
+			}
+			return d.aspect == lineOrder && slices.ContainsFunc(strings.Fields(d.before+d.now), isAffected)
 		}},
 	{"an undo keeps the messages of senders that it does not restore",
 		"step, undo a step, message, failure, prepared namespaces", func(d difference) bool {
@@ -62,7 +65,8 @@ var intendedDifferences = []intendedDifference{
 			before, now := d.tasks()
 			isLive := before != nil && now != nil && !before.State.Final() && !now.State.Final()
 			isRevised := func(t *TaskRecord) bool {
-				return t.Source() == source.Reply && t.Deployment() != nil && strings.Contains(t.Origin(), "/r")
+				isReply := t.Source() == source.Reply && t.Deployment() != nil && strings.Contains(t.Origin(), "/r")
+				return isReply && !strings.HasPrefix(d.newest.s.WaitsFor(t), "the answer")
 			}
 			return d.aspect == taskState && isLive && slices.ContainsFunc(d.newest.live(), isRevised)
 		}},
@@ -75,7 +79,7 @@ var intendedDifferences = []intendedDifference{
 	{"the messages of a loop get its retries",
 		"loop, message, retries", func(d difference) bool {
 			before, now := d.tasks()
-			isMessage := before != nil && now != nil && strings.Count(d.name, "/") > 1 && strings.Contains(d.name, "/r")
+			isMessage := before != nil && now != nil && messageOfLoop.MatchString(d.name) // a retry removes its origin
 			return d.aspect == limits && isMessage && before.Retries == 0 && now.Retries > 0
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
@@ -127,6 +131,9 @@ var intendedDifferences = []intendedDifference{
 		}},
 }
 
+// messageOfLoop matches the stable ID of a loop's message.
+var messageOfLoop = regexp.MustCompile(`/r\d+-\d+/`)
+
 // isOfUndoneStep reports whether a message stems from a cell of a step that was undone.
 func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	cell := t.Origin()
@@ -165,4 +172,24 @@ func isInStalledLoop(h *history, message *TaskRecord) bool {
 	return !slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
 		return strings.HasPrefix(t.Origin(), id+"/r") && (t.State == Running || t.Blocked() || h.s.Waiting(t))
 	})
+}
+
+// passings has the loops in which a message has waited in farm.Wait or has expired, so that it has
+// left the order of its line.
+type passings map[string]bool
+
+func (p passings) follow(h *history, e *event) {
+	note := func(t *TaskRecord) {
+		if loop, _, isOfLoop := strings.Cut(t.Origin(), "/r"); isOfLoop {
+			p[loop] = true
+		}
+	}
+	if c, isReport := e.command.(*Complete); isReport && c.Status == Blocked && e.result.Code == OK {
+		note(h.s.Task(c.Task))
+	}
+	for _, x := range e.effects {
+		if x.Kind == TaskEnded && strings.Contains(strings.Join(x.Task.ReadCauses(), " "), "expired") {
+			note(x.Task)
+		}
+	}
 }

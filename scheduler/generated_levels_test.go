@@ -16,7 +16,7 @@ import (
 )
 
 // Two farms play the same plan, one at the last released level and one at the newest. After each
-// action, a user must see the same in both. A history ends at its first difference, because all
+// action, and if necessary after each of its events, a user must see the same in both. A history ends at its first difference, because all
 // later ones could be consequences. A row in intendedDifferences must explain that first one.
 
 // fact is something that a user can see.
@@ -141,9 +141,11 @@ func (h *history) searches() map[fact]string {
 // comparison is two farms that play one plan.
 type comparison struct {
 	released, newest *history
-	move             int          // the number of the current one
-	action           string       // its name
+	move             int    // the number of the current one
+	action           string // its name
+	passings         passings
 	differences      []difference // the first ones
+	areOfSearches    bool         // they can stem from any of the last moves
 }
 
 // movesPerSearch is the number of moves between two comparisons of the filters.
@@ -155,21 +157,24 @@ func compareLevels(p *plan, tracing bool) *comparison {
 	const none = -1
 	p = p.without("earlier level", "look at everything", "send damaged commands").without(newFeatures...)
 	c := playLevels(p, tracing, none)
-	if c.isUnexplained() {
-		return playLevels(p, tracing, c.move)
+	if !c.isUnexplained() || c.areOfSearches {
+		return c
+	}
+	if slow := playLevels(p, tracing, c.move); slow.move == c.move && len(slow.differences) > 0 {
+		return slow
 	}
 	return c
 }
 
 // playLevels plays a plan until the farms differ. During the slow move it compares them after each event.
 func playLevels(p *plan, tracing bool, slowMove int) *comparison {
-	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel)}
+	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), passings: passings{}}
 	c.released.isAlone, c.newest.isAlone = true, true
 	c.released.tracing, c.newest.tracing = tracing, tracing
 	isAlike := c.compare((*history).begin, (*history).view)
 	for i := 0; isAlike && i < len(p.moves); i++ {
 		c.move, c.action = i, p.moves[i].name
-		c.released.promises, c.newest.promises = []promise{}, []promise{} // other tests check them
+		c.released.promises, c.newest.promises = []promise{}, []promise{c.passings} // other tests check the real ones
 		if i == slowMove {
 			isAlike = c.compareEvents(p.moves[i])
 		} else {
@@ -177,6 +182,7 @@ func playLevels(p *plan, tracing bool, slowMove int) *comparison {
 		}
 		if isAlike && ((i+1)%movesPerSearch == 0 || i+1 == len(p.moves)) {
 			isAlike = c.compare(func(*history) {}, (*history).searches)
+			c.areOfSearches = !isAlike
 		}
 	}
 	return c
@@ -226,9 +232,10 @@ func (c *comparison) compareEvents(m move) bool {
 // events makes a move for as long as the caller asks for its next event.
 func (h *history) events(m move) iter.Seq[*event] {
 	return func(yield func(*event) bool) {
-		h.promises = []promise{breakpoint(yield)}
+		others := h.promises
+		h.promises = append(slices.Clone(others), breakpoint(yield))
 		h.guard(func() { h.act(m) })
-		h.promises = []promise{}
+		h.promises = others
 	}
 }
 
@@ -271,7 +278,8 @@ func (c *comparison) explain() string {
 }
 
 func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
-	for seed := range seeds.Range(60, 250) {
+	const hiddenCause = 9001149 // one action splits a batch and ends its parts, so it must be played again
+	for _, seed := range slices.AppendSeq([]uint64{hiddenCause}, seeds.Range(60, 250)) {
 		if c := compareLevels(newPlan(seed), false); c.isUnexplained() {
 			t.Fatal(c.explain())
 		}

@@ -56,8 +56,9 @@ func (m *mail) followCommand(h *history, e *event) {
 	case *Submit:
 		m.cells[c.ID], m.ahead[c.ID] = c.Step, m.ofEndedSteps(h, c.Namespace)
 		isForCell := func(k *message) bool { return k.to == c.Namespace && m.cells[k.origin] == c.Step }
-		if c.Step != "" && slices.ContainsFunc(m.open, isForCell) { // the cell takes the place of that message
-			delete(m.ahead, c.ID)
+		if i := slices.IndexFunc(m.open, isForCell); c.Step != "" && i >= 0 { // the cell takes the place of that message
+			isLater := func(k *message) bool { return slices.Contains(m.open[i:], k) }
+			m.ahead[c.ID] = slices.DeleteFunc(m.ahead[c.ID], isLater)
 		}
 	case *Complete:
 		m.followReport(h, c, e.effects)
@@ -225,12 +226,17 @@ func (m *mail) followSuccess(h *history, t *TaskRecord) {
 		return
 	}
 	arrived := m.open[i]
+	hasPassedLoop := false
 	for _, k := range m.open[:i] {
 		if k.from != arrived.from || k.to != arrived.to {
 			continue
 		}
-		if areOfTwoLoops(k, arrived) { // later messages can be waiting behind k
-			break
+		if areOfTwoLoops(k, arrived) {
+			hasPassedLoop = true
+			continue
+		}
+		if hasPassedLoop && !strings.Contains(k.origin, "/r") { // it can be waiting behind the other loop
+			continue
 		}
 		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
 		if mustLead && arrived.inOrder {

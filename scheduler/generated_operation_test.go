@@ -67,7 +67,7 @@ func (h *history) restoreBackup() bool {
 	if r.state.Level == h.level { // they have missed the effects of the restore
 		h.promises = newPromises()
 	}
-	h.now, h.refused = r.state.Clock, h.incarnation
+	h.now, h.lastRefused = r.state.Clock, h.incarnation
 	h.start(r.records)
 	h.startWorker("w0")
 	h.startWorker("h")

@@ -63,6 +63,12 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 		tasks = append(tasks, t)
 		return true
 	})
+	reasons := s.WaitReasons()
+	for _, t := range tasks {
+		if t.State == Queued {
+			note("the reason of task "+t.ID, reasons.Of(t))
+		}
+	}
 	for _, t := range append(tasks, s.Finished("", "", 10)...) {
 		note("task "+t.ID, s.WaitsFor(t), t.Places(), t.ReadCauses(), t.ReadEarlier(), t.StoredBytes(), t.Requester(), s.RunAt(t),
 			pair(s.CheckpointsOf(t.ID)), t.DuplicateSubtasks(), t.State == Running && s.OtherCode(t) != "", s.Superseded(t), t.FailedBeside(),

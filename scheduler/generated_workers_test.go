@@ -85,7 +85,7 @@ func (h *history) startWorker(name string) bool {
 	}
 	if h.s.Worker(name) == nil && h.uses("returning worker", 1) {
 		for _, t := range h.live() {
-			if t.Worker == name && t.Incarnation > h.refused {
+			if t.Worker == name && t.Incarnation > h.lastRefused {
 				c.Incarnation, c.Held = t.Incarnation, append(c.Held, attemptOf(t))
 			}
 		}

@@ -48,7 +48,7 @@ func checkFailures(s *State, j *Job) error {
 		case !t.State.Final() || t.State == Succeeded && !u.Owed:
 			return fmt.Errorf("job %s: %+v is noted as failed, and is %v", j.ID, u, t.State)
 		case t.State == Succeeded:
-		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results
+		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results unfolded
 		case t.FoldOf != "":
 			folds++
 		default:

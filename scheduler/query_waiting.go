@@ -41,9 +41,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case s.full != "" && t.Kind == Run:
 		return "free disk space: " + s.full
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID && n.tasks[0].IsTransaction():
-		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + n.describePause(t)
+		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + s.describePause(n, t)
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
-		return "its turn in namespace " + n.Name + n.describePause(t)
+		return "its turn in namespace " + n.Name + s.describePause(n, t)
 	case !t.placing.Joined() && s.pending.remains():
 		return "its turn, after a change of many other tasks"
 	case !t.placing.Joined():
@@ -58,11 +58,11 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 
 // describePause returns the end of the reason why a task waits in the line, if the next task to
 // start is another one whose queue is paused. Otherwise it returns "".
-func (n *NamespaceRecord) describePause(t *TaskRecord) string {
+func (s *State) describePause(n *NamespaceRecord, t *TaskRecord) string {
 	for _, next := range n.tasks[n.running:] {
 		switch {
 		case next.State == Running: // a transaction
-		case next.ID != t.ID && next.placing.Joined() && next.placing.Obstacle() == placement.Paused:
+		case next.ID != t.ID && next.placing.Joined() && s.placement.Obstacle(&next.placing) == placement.Paused:
 			return ", behind task " + next.ID + " of queue " + next.Options.queue() + ", which is paused"
 		default:
 			return ""

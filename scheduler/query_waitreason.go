@@ -70,7 +70,7 @@ func (w WaitReasons) withoutPause(t *TaskRecord) WaitReason {
 }
 
 func (w WaitReasons) ofPlacement(t *placement.Task, queue, job string) WaitReason {
-	switch t.Obstacle() {
+	switch w.state.placement.Obstacle(t) {
 	case placement.JobHeld:
 		remedy := `continue with "farm job wait ` + job + `", or remove it with "farm job remove --cancel ` + job + `"`
 		return WaitReason{Code: waiting.Held, Text: "the user, because the command of the job has ended", Remedy: remedy, Limited: true, Stuck: true}

@@ -44,7 +44,7 @@ func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex
 
 // keepOrderOfSending puts a new message of a loop behind the earlier ones of its wave on its route. Its
 // place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait, or
-// if they are replies to requests that have expired behind its sender.
+// if they are the replies to requests that have expired while its sender was ahead of them in the line.
 // Below the level orderedMessages, the routes are empty.
 func (s *State) keepOrderOfSending(t *TaskRecord) {
 	k := t.link()

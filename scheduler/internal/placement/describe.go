@@ -25,16 +25,16 @@ const (
 	NoWorker                       // no worker with its needs has capacity
 )
 
-// Obstacle returns the reason why the task waits. It may be outdated unless the task is a candidate.
-func (t *Task) Obstacle() Obstacle {
+// Obstacle returns the reason why a task waits. It may be outdated unless the task is a candidate.
+func (p *Placement) Obstacle(t *Task) Obstacle {
 	switch q, k := t.bucket.subqueue.queue, t.bucket.key; {
 	case t.bucket.subqueue.job.isHeld():
 		return JobHeld
 	case q.settings.Paused:
 		return Paused
-	case k != nil && k.limiter.blocked:
+	case k != nil && k.limiter.isStillBlocked(p.now):
 		return KeyLimit
-	case q.limiter.blocked:
+	case q.limiter.isStillBlocked(p.now):
 		return QueueLimit
 	case t.bucket.subqueue.heldByJob():
 		return JobAtLimit
@@ -107,8 +107,8 @@ func (w *Worker) keptFrom(r *requirement, now int64) bool {
 	return r == nil || w.offer.Covers(r.Amounts) && w.outlives(r, now)
 }
 
-// isStillBlocked is false once a rate allows the next attempt. A limiter without candidates has no
-// timer, so its field blocked then remains set until the next candidate comes.
+// isStillBlocked is false once a rate allows the next attempt. The field blocked can be outdated,
+// because a limiter without candidates has no timer.
 func (l *limiter) isStillBlocked(now int64) bool { return l.blocked && (l.until == 0 || l.until > now) }
 
 // reason describes why the limiter is blocked.

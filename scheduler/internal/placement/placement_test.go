@@ -133,8 +133,8 @@ func TestWaitsFor(t *testing.T) {
 		t.Helper()
 		order++
 		x := addTask(p, order, d)
-		if start(p, Preference{}) != nil || x.Obstacle() != obstacle || p.Describer().WaitsFor(x) != text {
-			t.Errorf("%+v waits for %q (%d), want %q (%d)", d, p.Describer().WaitsFor(x), x.Obstacle(), text, obstacle)
+		if start(p, Preference{}) != nil || p.Obstacle(x) != obstacle || p.Describer().WaitsFor(x) != text {
+			t.Errorf("%+v waits for %q (%d), want %q (%d)", d, p.Describer().WaitsFor(x), p.Obstacle(x), text, obstacle)
 		}
 		p.Dequeue(x)
 		p.Leave(x)

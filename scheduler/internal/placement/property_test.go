@@ -321,8 +321,8 @@ func (d *driver) compare() error {
 		needs[fmt.Sprint(t.Needs)], live = true, append(live, &t.task)
 		served := slices.ContainsFunc(d.workers, func(w *modelWorker) bool { return d.serves(w, t) })
 		if x := &t.task; x.IsCandidate() != t.candidate || x.Served() != served || x.HasKey() != (t.Key != "") || !d.p.HasNeeds(t.Needs) ||
-			t.candidate && x.Obstacle() != d.obstacle(t) {
-			return fmt.Errorf("task %+v has obstacle %d and is served: %v", t, x.Obstacle(), x.Served())
+			t.candidate && d.p.Obstacle(x) != d.obstacle(t) {
+			return fmt.Errorf("task %+v has obstacle %d and is served: %v", t, d.p.Obstacle(x), x.Served())
 		}
 	}
 	for _, w := range d.workers {
