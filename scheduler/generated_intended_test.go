@@ -79,8 +79,11 @@ var intendedDifferences = []intendedDifference{
 	{"the messages of a loop get its retries",
 		"loop, message, retries", func(d difference) bool {
 			before, now := d.tasks()
-			isMessage := before != nil && now != nil && messageOfLoop.MatchString(d.name) // a retry removes its origin
-			return d.aspect == limits && isMessage && before.Retries == 0 && now.Retries > 0
+			if d.aspect != limits || before == nil || now == nil {
+				return false
+			}
+			isMessage := strings.Contains(now.Origin(), "/r") || messageOfLoop.MatchString(d.name) // a retry removes its origin
+			return isMessage && before.Retries == 0 && now.Retries > 0
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
 		"loop, prepared namespaces, wait for days", func(d difference) bool {

@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"farm/internal/resources"
@@ -79,10 +80,11 @@ func newTurns() *turns {
 	return &turns{priority: map[string]int32{}, troubled: map[string]bool{}, served: map[string]int{}}
 }
 
-// partiesOf returns the token and the key for which a task takes turns, as far as it has them.
+// partiesOf returns the token and the key for which a task takes turns, as far as it has them. A token has
+// turns of its own for each queue and each kind of worker.
 func partiesOf(h *history, t *TaskRecord) (list []string) {
 	if t.Job != "" && h.s.Job(t.Job).By != "" {
-		list = append(list, "token "+h.s.Job(t.Job).By)
+		list = append(list, fmt.Sprint("token ", h.s.Job(t.Job).By, " for ", optionsOf(t).Queue, optionsOf(t).Needs))
 	}
 	if t.Options != nil && t.Options.Key != "" {
 		list = append(list, "key "+t.Options.Queue+"/"+t.Options.Key)

@@ -53,7 +53,12 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 		note("step "+id, live, idsOf(failed), expired, s.LoopWaitsFor(id, token), s.StepDetails(id, token) != nil)
 	}
 	for _, w := range s.Workers() {
-		note("worker "+w.ID, idsOf(w.SlotHolders(s.Clock)), w.LoneTask(), s.SetAsideFor(w), s.Awaited(w), w.Booked().String())
+		var crowded []string // a node may choose any call of such a deployment
+		for _, t := range w.SlotHolders(s.Clock) {
+			crowded = append(crowded, t.Deployment().Pattern)
+		}
+		slices.Sort(crowded)
+		note("worker "+w.ID, crowded, w.LoneTask(), s.SetAsideFor(w), s.Awaited(w), w.Booked().String())
 		if d := s.DeploymentOf("o1"); d != nil {
 			note("reads on "+w.ID, s.TakesRead(w, d, "o1"))
 		}
