@@ -158,11 +158,7 @@ func (m *mail) find(id string) int {
 
 // ofEndedSteps returns the messages to a namespace from the cells of steps that have ended.
 func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
-	// The sender of a message is unknown if it has a dependency, or is older than a restore.
-	isUnknownOfLoop := func(t *TaskRecord) bool {
-		return t.Namespace == namespace && strings.Contains(t.Origin(), "/r") && m.find(t.ID) < 0
-	}
-	if slices.ContainsFunc(h.live(), isUnknownOfLoop) {
+	if len(m.unknownOfLoops(h, namespace)) > 0 {
 		return nil
 	}
 	behindLoop := map[string]bool{} // by sender; the manual allows other tasks to pass such messages
@@ -178,6 +174,17 @@ func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
 		}
 		if x := h.s.StepDetails(k.step, nil); x != nil && x.Cells == 0 && len(x.Succeeded) == len(x.Group) {
 			list = append(list, k)
+		}
+	}
+	return list
+}
+
+// unknownOfLoops returns the live messages of loops to a namespace whose senders are unknown, because
+// they have a dependency, or are older than a restore.
+func (m *mail) unknownOfLoops(h *history, namespace string) (list []*message) {
+	for _, t := range h.live() {
+		if t.Namespace == namespace && strings.Contains(t.Origin(), "/r") && m.find(t.ID) < 0 {
+			list = append(list, &message{id: t.ID, to: namespace, origin: t.Origin()})
 		}
 	}
 	return list
@@ -226,7 +233,7 @@ func (m *mail) followSuccess(h *history, t *TaskRecord) {
 		return
 	}
 	arrived := m.open[i]
-	hasPassedLoop := false
+	hasPassedLoop := slices.ContainsFunc(m.unknownOfLoops(h, arrived.to), func(k *message) bool { return areOfTwoLoops(k, arrived) })
 	for _, k := range m.open[:i] {
 		if k.from != arrived.from || k.to != arrived.to {
 			continue
