@@ -31,9 +31,12 @@ var intendedDifferences = []intendedDifference{
 			isPart := func(t *TaskRecord) bool {
 				return t.FoldOf != "" && strings.Contains(strings.TrimPrefix(t.ID, t.FoldOf), "-")
 			}
-			startsEarlier := d.aspect == taskState && strings.HasPrefix(d.before, "queued") && strings.HasPrefix(d.now, "running")
-			fillsMemory := d.aspect == answers && strings.Contains(d.newest.refusals, "takes no new work")
-			return (startsEarlier || fillsMemory) && slices.ContainsFunc(d.newest.live(), isPart)
+			before, now := d.tasks()
+			isLive := before != nil && now != nil && !before.State.Final()
+			startsInPlace := d.aspect == taskState && isLive && now.State == Running
+			isHurried := d.aspect == priority && isLive && now.Priority == before.Priority+1 // as in a full memory
+			isRefused := d.aspect == answers && strings.Contains(d.newest.refusals, "takes no new work")
+			return (startsInPlace || isHurried || isRefused) && slices.ContainsFunc(d.newest.live(), isPart)
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
@@ -68,7 +71,10 @@ var intendedDifferences = []intendedDifference{
 				isReply := t.Source() == source.Reply && t.Deployment() != nil && strings.Contains(t.Origin(), "/r")
 				return isReply && !strings.HasPrefix(d.newest.s.WaitsFor(t), "the answer")
 			}
-			return d.aspect == taskState && isLive && slices.ContainsFunc(d.newest.live(), isRevised)
+			hadTurn := func(t *TaskRecord) bool { return t.Source() == source.Reply && strings.Contains(t.Origin(), "/r") }
+			followsReply := isLive && now.Deployment() != nil && slices.ContainsFunc(d.newest.finished(), hadTurn)
+			meetsReply := isLive && slices.ContainsFunc(d.newest.live(), isRevised)
+			return d.aspect == taskState && (meetsReply || followsReply)
 		}},
 	{"a resumption gives corrected code to a part that has a checkpoint",
 		"loop, objects, checkpoint, failure, resumption, second method", func(d difference) bool {

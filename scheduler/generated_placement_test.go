@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"farm/internal/resources"
 	. "farm/scheduler"
@@ -80,16 +81,25 @@ func newTurns() *turns {
 	return &turns{priority: map[string]int32{}, troubled: map[string]bool{}, served: map[string]int{}}
 }
 
-// partiesOf returns the token and the key for which a task takes turns, as far as it has them. A token has
-// turns of its own for each queue and each kind of worker.
+// partiesOf returns the token and the key for which a task takes turns, as far as it has them.
 func partiesOf(h *history, t *TaskRecord) (list []string) {
 	if t.Job != "" && h.s.Job(t.Job).By != "" {
-		list = append(list, fmt.Sprint("token ", h.s.Job(t.Job).By, " for ", optionsOf(t).Queue, optionsOf(t).Needs))
+		list = append(list, "token "+h.s.Job(t.Job).By)
 	}
 	if t.Options != nil && t.Options.Key != "" {
 		list = append(list, "key "+t.Options.Queue+"/"+t.Options.Key)
 	}
 	return list
+}
+
+// shareOf names the turns that count against a task: a token has separate ones for each queue and kind of
+// worker. But it competes only with its earliest task, so it can miss a turn only as a whole.
+func shareOf(h *history, t *TaskRecord) string {
+	party := partiesOf(h, t)[0]
+	if strings.HasPrefix(party, "key ") {
+		return party
+	}
+	return fmt.Sprint(party, " for ", optionsOf(t).Queue, optionsOf(t).Needs)
 }
 
 func (u *turns) follow(h *history, e *event) {
@@ -119,7 +129,7 @@ func (u *turns) followTasks(h *history) {
 		switch parties := partiesOf(h, t); {
 		case parties == nil:
 		case t.State == Running:
-			running[attemptOf(t)] = parties
+			running[attemptOf(t)] = append(parties, shareOf(h, t))
 		case h.s.Waiting(t):
 			waiting[t.Order] = cmp.Or(u.waiting[t.Order], u.clock)
 		}
@@ -181,7 +191,7 @@ func (u *turns) checkStart(h *history, started *TaskRecord) {
 	if HasPendingChanges(h.s) { // a waiting task may be about to end
 		return
 	}
-	winner := partiesOf(h, started)[0]
+	winner := shareOf(h, started)
 	for _, t := range h.live() {
 		if !u.areRivals(h, started, t) {
 			continue
