@@ -41,7 +41,7 @@ var intendedDifferences = []intendedDifference{
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
 			isBehind := d.aspect == obstacle && d.before == ""
-			return isBehind || (d.aspect == lineOrder && hasDueTimerBesideMessage(d.newest, d.name))
+			return isBehind || (d.aspect == lineOrder && differsInTimers(d))
 		}},
 	{"a loop keeps the order of sending after one of its messages has waited or expired",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
@@ -71,7 +71,10 @@ var intendedDifferences = []intendedDifference{
 				isReply := t.Source() == source.Reply && t.Deployment() != nil && strings.Contains(t.Origin(), "/r")
 				return isReply && !strings.HasPrefix(d.newest.s.WaitsFor(t), "the answer")
 			}
-			hadTurn := func(t *TaskRecord) bool { return t.Source() == source.Reply && strings.Contains(t.Origin(), "/r") }
+			hadTurn := func(t *TaskRecord) bool {
+				isReply := t.Source() == source.Reply && strings.Contains(t.Origin(), "/r")
+				return isReply && d.newest.s.DeploymentOf(t.Namespace) == now.Deployment()
+			}
 			followsReply := isLive && now.Deployment() != nil && slices.ContainsFunc(d.newest.finished(), hadTurn)
 			meetsReply := isLive && slices.ContainsFunc(d.newest.live(), isRevised)
 			return d.aspect == taskState && (meetsReply || followsReply)
@@ -153,14 +156,24 @@ func isOfUndoneStep(h *history, t *TaskRecord) bool {
 	})
 }
 
-// hasDueTimerBesideMessage reports whether a namespace has a message, and also a timer whose start time has
-// passed. The timer can follow a withheld message within one command, so it shows no obstacle.
-func hasDueTimerBesideMessage(h *history, namespace string) bool {
-	isMessage := func(t *TaskRecord) bool { return t.Namespace == namespace && t.Origin() != "" }
-	isDueTimer := func(t *TaskRecord) bool {
-		return t.Namespace == namespace && t.Parent != "" && t.Origin() == "" && t.NotBefore <= h.s.Clock
+// differsInTimers reports whether a line with a message differs only in the places of due timers. A timer can
+// follow a withheld message within one command, so it shows no obstacle.
+func differsInTimers(d difference) bool {
+	hasMessage := false
+	timers := map[string]bool{}
+	for _, t := range d.newest.live() {
+		if t.Namespace == d.name {
+			hasMessage = hasMessage || t.Origin() != ""
+			timers[stableID(t.ID)] = t.Parent != "" && t.Origin() == "" && t.NotBefore <= d.newest.s.Clock
+		}
 	}
-	return slices.ContainsFunc(h.live(), isMessage) && slices.ContainsFunc(h.live(), isDueTimer)
+	isTimer := func(id string) bool { return timers[id] }
+	before := slices.DeleteFunc(strings.Fields(d.before), isTimer)
+	now := slices.DeleteFunc(strings.Fields(d.now), isTimer)
+	// The line shows only its running tasks and the next one, so a timer can hide a task.
+	shared := min(len(before), len(now))
+	hasTimer := slices.ContainsFunc(strings.Fields(d.before+d.now), isTimer)
+	return hasMessage && hasTimer && slices.Equal(before[:shared], now[:shared])
 }
 
 // hasLoop reports whether the farm remembers a loop that fulfils a condition.
