@@ -157,7 +157,8 @@ func TestNoSandbox(t *testing.T) {
 		return l.finish(l.start(dir, "run --label via=ssh --ssh lab3 "+flags+" -- grep Seccomp_filters: /proc/self/status"))
 	}
 	plain := filters("--no-sandbox")
-	if !strings.Contains(textOf("/proc/self/status"), plain) {
+	// /proc/self describes the main thread, which can have the filter of startWithoutLandlock.
+	if !strings.Contains(textOf("/proc/thread-self/status"), plain) {
 		t.Errorf("with --no-sandbox, a command has %q, unlike its host", plain)
 	}
 	if confined := filters(""); confined == plain {
