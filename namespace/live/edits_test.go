@@ -35,6 +35,7 @@ func TestGeneratedEditsOfPrograms(t *testing.T) {
 		now := editVersion{types: root + "type H " + e.now + "\n", statements: "want.A = " + e.want + "\n", shares: e.isSplit}
 		writeEdit(&source, e.name, false, old, now)
 	}
+	writeEditsOfEmptyStructs(&source)
 	dir := t.TempDir()
 	file, overlay := filepath.Join(dir, "edits.go"), filepath.Join(dir, "overlay.json")
 	replaced := fmt.Sprintf(`{"Replace": {"testdata/edits/edits.go": %q}}`, file)
@@ -85,6 +86,17 @@ var splittingEdits = []struct{ name, old, now, build, want, isSplit string }{
 		want:    `&H{map[string]float64{"a": 1}, map[Name]float64{"a": 1}}`,
 		isSplit: `func(h *H) bool { h.P["a"]++; return h.Q["a"] == 1 }(x.A.(*H))`,
 	},
+}
+
+// writeEditsOfEmptyStructs writes the edits after which a struct has memory for the first time, with or without stored bytes.
+func writeEditsOfEmptyStructs(source *strings.Builder) {
+	const root = "type Root struct{ P *H; S []H; M map[string]*H; A, B any }\n"
+	const statements = `want = Root{&H{}, []H{{}, {}}, map[string]*H{"a": {}}, &H{}, []H{{}}}` + "\n"
+	for _, field := range []string{"X int", "X int `farm:\"-\"`"} {
+		old := editVersion{types: "type H struct{}\n" + root, statements: statements, shares: "true"}
+		now := editVersion{types: "type H struct{ " + field + " }\n" + root, statements: statements, shares: `x.P != x.M["a"] && x.P != &x.S[0]`}
+		writeEdit(source, "an empty struct gains "+field, false, old, now)
+	}
 }
 
 // writeEdit writes an element of the variable edits in testdata/edits.

@@ -554,6 +554,9 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 		if pl.Elem.Size == 0 {
 			return reflect.New(pl.Elem.Type).UnsafePointer()
 		}
+		if pl.Elem.MinSize == 0 {
+			return d.blank(pl.Elem, 1)
+		}
 	case TagStd:
 		p, err := d.codec.namedPointer(pl.Type, d.Text())
 		if err != nil {
@@ -563,6 +566,16 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	}
 	d.Fail("unknown kind of pointer")
 	return nil
+}
+
+// blank returns n zero values of a type that had no memory when it was encoded. It has some now, because
+// it has gained a field, which need not be stored.
+func (d *decoder) blank(pl *Plan, n int) unsafe.Pointer {
+	if n > d.lim.MaxBytes/int(pl.Size) {
+		d.Fail("%d values of type %s need too much memory, now that it has fields", n, ShortID(pl))
+	}
+	d.retyped = true // the unit lacks this object
+	return reflect.MakeSlice(reflect.SliceOf(pl.Type), n, n).UnsafePointer()
 }
 
 func (d *decoder) slice(pl *Plan, p unsafe.Pointer) {
@@ -577,6 +590,8 @@ func (d *decoder) slice(pl *Plan, p unsafe.Pointer) {
 	switch {
 	case tag == TagEmpty && (h.cap == 0 || pl.Elem.Size == 0):
 		h.data = reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), 0, 0).UnsafePointer()
+	case tag == TagEmpty && pl.Elem.MinSize == 0:
+		h.data = d.blank(pl.Elem, h.cap)
 	case tag == TagWhole && h.cap > 0:
 		o := d.objectRef()
 		if o.Form != FormArray || !d.mayRefer(o.Plan, pl.Elem) || h.cap > o.Count {
