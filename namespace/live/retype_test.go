@@ -83,6 +83,10 @@ func typeChanges(t *testing.T, engine string) {
 			"type Trade struct{ Qty, Fee int }\ntrades := []Trade{{1, 2}}\nbest := &trades[0]",
 			"type Trade struct{ Qty int }\ntrades = nil"},
 			`1:6: type Trade is changed but best, trades still hold values that do not fit: field Fee is gone: remove them, or define them again in this cell`},
+		{"pointers to an empty struct, of which nobody knows whether they are equal", []string{
+			"type H struct{}\np := &H{}",
+			"type H struct{ X int }"},
+			`1:6: type H is changed but p still holds a value that does not fit: remove it, or define it again in this cell`},
 		{"another kind of type", []string{
 			"type ID int\nid := ID(1)",
 			"\ntype ID string"},

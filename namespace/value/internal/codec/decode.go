@@ -22,7 +22,7 @@ func Decode(data []byte, roots []Root, lim Limits) error {
 //
 // After an error the roots are unchanged.
 // The error is a *CorruptError, a *ChangedError or a *LimitError. The memory used is bounded by a
-// multiple of len(data).
+// multiple of len(data), and by MaxBytes for structs that were empty.
 func (c Codec) Decode(data []byte, roots []Root) error {
 	_, err := c.decode(data, roots)
 	return err
@@ -97,6 +97,8 @@ type decoder struct {
 	extended bool       // their types include extendedTypes
 	retyped  bool       // the data describes some type or message in an earlier form
 	layouts  layouts    // for mayRefer
+
+	blankBytes int // the memory that blank has returned
 
 	// atEnd has the changes that need the content of all objects. They get the decoder as an argument, because a closure over
 	// it would move each short-lived decoder to the heap.
@@ -554,7 +556,7 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 		if pl.Elem.Size == 0 {
 			return reflect.New(pl.Elem.Type).UnsafePointer()
 		}
-		if pl.Elem.MinSize == 0 {
+		if d.mayBlank(pl.Elem) {
 			return d.blank(pl.Elem, 1)
 		}
 	case TagStd:
@@ -568,12 +570,20 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// blank returns n zero values of a type that had no memory when it was encoded. It has some now, because
-// it has gained a field, which need not be stored.
+// mayBlank reports whether references to a type that had no memory can get some, because it has gained
+// a field. The unit does not say which of them were equal, so a cell gets a refusal and keeps its old
+// type. A program cannot do that, because it has already been deployed.
+func (d *decoder) mayBlank(pl *Plan) bool {
+	_, inProgram := d.codec.Engine.(ProgramEngine)
+	return inProgram && pl.MinSize == 0
+}
+
+// blank returns n zero values of a type for which mayBlank holds.
 func (d *decoder) blank(pl *Plan, n int) unsafe.Pointer {
-	if n > d.lim.MaxBytes/int(pl.Size) {
-		d.Fail("%d values of type %s need too much memory, now that it has fields", n, ShortID(pl))
+	if n > (d.lim.MaxBytes-d.blankBytes)/int(pl.Size) {
+		d.Fail("the values of type %s need too much memory, now that it has fields", ShortID(pl))
 	}
+	d.blankBytes += n * int(pl.Size)
 	d.retyped = true // the unit lacks this object
 	return reflect.MakeSlice(reflect.SliceOf(pl.Type), n, n).UnsafePointer()
 }
@@ -590,7 +600,7 @@ func (d *decoder) slice(pl *Plan, p unsafe.Pointer) {
 	switch {
 	case tag == TagEmpty && (h.cap == 0 || pl.Elem.Size == 0):
 		h.data = reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), 0, 0).UnsafePointer()
-	case tag == TagEmpty && pl.Elem.MinSize == 0:
+	case tag == TagEmpty && d.mayBlank(pl.Elem):
 		h.data = d.blank(pl.Elem, h.cap)
 	case tag == TagWhole && h.cap > 0:
 		o := d.objectRef()
