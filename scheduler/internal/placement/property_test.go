@@ -320,8 +320,10 @@ func (d *driver) compare() error {
 	for _, t := range d.tasks {
 		needs[fmt.Sprint(t.Needs)], live = true, append(live, &t.task)
 		served := slices.ContainsFunc(d.workers, func(w *modelWorker) bool { return d.serves(w, t) })
-		if x := &t.task; x.IsCandidate() != t.candidate || x.Served() != served || x.HasKey() != (t.Key != "") || !d.p.HasNeeds(t.Needs) ||
-			t.candidate && d.p.Obstacle(x) != d.obstacle(t) {
+		x := &t.task
+		hasWrongState := x.IsCandidate() != t.candidate || x.Served() != served || x.HasKey() != (t.Key != "")
+		hasWrongObstacle := t.candidate && d.p.Obstacle(x) != d.obstacle(t)
+		if hasWrongState || hasWrongObstacle || !d.p.HasNeeds(t.Needs) {
 			return fmt.Errorf("task %+v has obstacle %d and is served: %v", t, d.p.Obstacle(x), x.Served())
 		}
 	}
