@@ -36,7 +36,8 @@ var intendedDifferences = []intendedDifference{
 			startsInPlace := d.aspect == taskState && isLive && now.State == Running
 			isHurried := d.aspect == priority && isLive && now.Priority == before.Priority+1 // as in a full memory
 			isRefused := d.aspect == answers && strings.Contains(d.newest.refusals, "takes no new work")
-			return (startsInPlace || isHurried || isRefused) && slices.ContainsFunc(d.newest.live(), isPart)
+			comesFromParts := startsInPlace || isHurried || isRefused
+			return comesFromParts && slices.ContainsFunc(d.newest.live(), isPart)
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
@@ -121,7 +122,9 @@ var intendedDifferences = []intendedDifference{
 				isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, id+"/")
 				wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "has submitted task "+id+"/")
 				loop, task := d.newest.s.StepInfo(id, nil), d.newest.s.Task(id)
-				isUnrelated := (loop != nil && loop.Rounds > 0) || (task != nil && task.Job == "")
+				isLoop := loop != nil && loop.Rounds > 0
+				isOwnTask := task != nil && task.Job == ""
+				isUnrelated := isLoop || isOwnTask
 				return (isKept || wasRefused) && isUnrelated
 			})
 		}},

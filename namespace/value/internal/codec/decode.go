@@ -570,9 +570,9 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank reports whether references to a type that had no memory can get some, because it has gained
-// a field. The unit does not say which of them were equal, so a cell gets a refusal and keeps its old
-// type. A program cannot do that, because it has already been deployed.
+// mayBlank reports whether pointers and slices of a struct that was empty may get new zero values, now
+// that it has a field. Each gets its own, because the unit does not say which of them were equal.
+// Only a program accepts that, because it is already deployed. A cell refuses the edit, and keeps its type.
 func (d *decoder) mayBlank(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
 	return inProgram && pl.MinSize == 0

@@ -56,6 +56,36 @@ func wantRefusal[T any](t *testing.T, v T, want string) {
 	}
 }
 
+// Empty structs have no stored bytes, so only the limit bounds the memory that they need once they have a cache.
+func TestEmptyStructsWithNewCachesHaveOneLimit(t *testing.T) {
+	store := func(length int) codec.Unit {
+		type page struct{}
+		type book struct{ Parts [2][]page }
+		units, err := storeFields(book{[2][]page{make([]page, length), make([]page, length)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return units[0]
+	}
+	type page struct {
+		Cache [1 << 10]byte `farm:"-"`
+	}
+	type book struct{ Parts [2][]page }
+	r, err := NewReceiver(reflect.TypeFor[book](), nil, nil, codec.Limits{MaxBytes: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Decode(store(512), false); err != nil {
+		t.Fatalf("at the limit: %v", err)
+	}
+	if parts := r.Pointer.Interface().(*book).Parts; len(parts[0]) != 512 || len(parts[1]) != 512 {
+		t.Errorf("the parts have %d and %d pages, want 512 each", len(parts[0]), len(parts[1]))
+	}
+	if err := r.Decode(store(513), false); err == nil || !strings.Contains(err.Error(), "need too much memory") {
+		t.Errorf("beyond the limit: %v, want a refusal", err)
+	}
+}
+
 type anyField struct{ V any }
 
 type boxOf[T any] struct{ content T }
