@@ -584,6 +584,7 @@ func (d *decoder) blank(pl *Plan, n int) unsafe.Pointer {
 		d.Fail("the values of type %s need too much memory, now that it has fields", ShortID(pl))
 	}
 	d.blankBytes += n * int(pl.Size)
+	WarnOfFirstField(d.codec.Engine.(ProgramEngine), pl)
 	d.retyped = true // the unit lacks this object
 	return reflect.MakeSlice(reflect.SliceOf(pl.Type), n, n).UnsafePointer()
 }

@@ -18,6 +18,12 @@ type ProgramEngine interface {
 	Warn(text string)
 }
 
+// WarnOfFirstField warns that the references to a struct that was empty no longer share anything.
+func WarnOfFirstField(program ProgramEngine, pl *Plan) {
+	program.Warn(DeclaredName(pl.ID) + " was empty and now has a field, so each pointer to it and each slice of it gets its own values: " +
+		"if some of them must be equal, such as the keys of a map, set them again")
+}
+
 // CompiledType takes the place of a static type in a compiled program.
 type CompiledType struct{ Plan *Plan }
 

@@ -88,10 +88,17 @@ func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *co
 func (c *converter) link(p part, to *codec.Plan) bool {
 	r, want := p.ref(), to.Elem
 	isEmpty := want.MinSize == 0 && want.Size == 0 // a struct of caches has memory, but no bytes
-	if r.Tag == codec.TagEmpty || isEmpty {
+	if isEmpty {
 		return false
 	}
 	isSlice := p.kind() == codec.Slice
+	if r.Tag == codec.TagEmpty {
+		hasValues := !isSlice || r.Len > 0
+		if hasValues && c.evolution != nil {
+			codec.WarnOfFirstField(c.evolution.types, want)
+		}
+		return false
+	}
 	if isSlice && r.Tag == codec.TagWhole {
 		r.Steps = []int{0}
 	}

@@ -55,6 +55,46 @@ func TestWiderNumberInAList(t *testing.T) {
 	}
 }
 
+func TestFirstFieldOfAnEmptyStructWarns(t *testing.T) {
+	type owner[Token any] struct {
+		Own   *Token
+		Named map[*Token]string
+		Spare []Token
+	}
+	type token struct{}
+	type before = owner[token]
+	fills := map[string]func(*before){
+		"pointers": func(o *before) {
+			o.Own = &token{}
+			o.Named = map[*token]string{o.Own: "own"}
+		},
+		"a slice": func(o *before) { o.Spare = make([]token, 2) },
+		"nothing": func(o *before) { o.Spare = []token{} },
+	}
+	for name, fill := range fills {
+		if _, got := reloaded[before](t, fill, false); got != "" {
+			t.Errorf("%s, without an edit: the warnings are %q", name, got)
+		}
+		var got [2]string
+		{
+			type token struct{ Uses int }
+			_, got[0] = reloaded[owner[token]](t, fill, false)
+		}
+		{
+			type token struct {
+				Uses int `farm:"-"`
+			}
+			_, got[1] = reloaded[owner[token]](t, fill, false)
+		}
+		for _, text := range got {
+			warns := strings.Contains(text, "token was empty and now has a field")
+			if warns != (name != "nothing") {
+				t.Errorf("%s: the warnings for a stored field and for a cache are %q", name, got)
+			}
+		}
+	}
+}
+
 // LinkedHead gives an embedded field the same name in both versions of a row.
 type LinkedHead[N any] struct{ Count N }
 
