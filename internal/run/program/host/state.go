@@ -218,10 +218,15 @@ func (s *state) store() error {
 		s.bind()
 	}
 	s.converted = noConversions
+	s.printWarnings()
+	return nil
+}
+
+// printWarnings prints the new warnings about the fields. No goroutine of the method may still run.
+func (s *state) printWarnings() {
 	for _, text := range s.TakeWarnings() {
 		fmt.Fprintln(os.Stderr, "warning:", text)
 	}
-	return nil
 }
 
 // storeUnit sends a unit if it has changed. See value.Tracker.Encode.

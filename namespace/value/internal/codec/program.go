@@ -20,7 +20,7 @@ type ProgramEngine interface {
 
 // WarnOfFirstField warns that the references to a struct that was empty no longer share anything.
 func WarnOfFirstField(program ProgramEngine, pl *Plan) {
-	program.Warn(DeclaredName(pl.ID) + " was empty and now has a field, so each pointer to it and each slice of it gets its own values: " +
+	program.Warn(DeclaredName(pl.ID) + " was stored without fields, so each pointer to it and each slice of it gets its own values: " +
 		"if some of them must be equal, such as the keys of a map, set them again")
 }
 

@@ -87,7 +87,7 @@ func TestFirstFieldOfAnEmptyStructWarns(t *testing.T) {
 			_, got[1] = reloaded[owner[token]](t, fill, false)
 		}
 		for _, text := range got {
-			warns := strings.Contains(text, "token was empty and now has a field")
+			warns := strings.Contains(text, "token was stored without fields")
 			if warns != (name != "nothing") {
 				t.Errorf("%s: the warnings for a stored field and for a cache are %q", name, got)
 			}
