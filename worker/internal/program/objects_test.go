@@ -160,7 +160,9 @@ func TestObjectCannotChangeAnother(t *testing.T) {
 // A warning about the stored fields can be the reason of the failure.
 func TestFailedCallShowsWarnings(t *testing.T) {
 	d := use(t, boxes).deploy(tasks.Deployment{})
-	info := d.finish(d.task("lazy", "Lazy.Fail"))
+	d.must(d.finish(d.task("lazy", "Lazy.First")).Err())
+	d.finish(d.task("lazy", "Lazy.Crash"))
+	info := d.finish(d.task("lazy", "Lazy.First"))
 	if info.Err() == nil || !strings.Contains(info.Stderr, "warning: index.once is a sync.Once") {
 		t.Errorf("the call has the error %v and the output %q, want a failure and a warning", info.Err(), info.Stderr)
 	}

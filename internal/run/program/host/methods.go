@@ -83,10 +83,6 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	hasWritten := req.Method.Read && quiet && object.reportChanges()
 	switch {
 	case r.Error != "":
-		// A warning of the load can explain the failure. A read has no output, so it leaves the warning to the next call.
-		if quiet && !req.Method.Read {
-			object.printWarnings()
-		}
 	case !quiet:
 		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
 	case task.removesNamespace():

@@ -108,7 +108,14 @@ func (s *state) load(m *protocol.Method) error {
 	if len(stale) == 0 && !s.failed {
 		return nil
 	}
-	return s.decode(stale)
+	if err := s.decode(stale); err != nil {
+		return err
+	}
+	// The warnings can explain why the call fails. Each appears once, so a read, whose output nobody keeps, leaves them alone.
+	if !m.Read {
+		s.printWarnings()
+	}
+	return nil
 }
 
 // doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It follows only large fields.
@@ -222,7 +229,7 @@ func (s *state) store() error {
 	return nil
 }
 
-// printWarnings prints the new warnings about the fields. No goroutine of the method may still run.
+// printWarnings prints the new warnings about the fields.
 func (s *state) printWarnings() {
 	for _, text := range s.TakeWarnings() {
 		fmt.Fprintln(os.Stderr, "warning:", text)

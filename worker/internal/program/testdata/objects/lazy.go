@@ -1,9 +1,6 @@
 package objects
 
-import (
-	"errors"
-	"sync"
-)
+import "sync"
 
 // Lazy earns a warning, because farm keeps its Once and leaves out its cache.
 type Lazy struct{ Index index }
@@ -13,8 +10,11 @@ type index struct {
 	cache []int `farm:"-"`
 }
 
-// Fail always fails.
-func (l *Lazy) Fail() error {
+// First panics in each process but the first, because the Once is done and the cache is empty.
+func (l *Lazy) First() int {
 	l.Index.once.Do(func() { l.Index.cache = []int{1} })
-	return errors.New("failed on purpose")
+	return l.Index.cache[0]
 }
+
+// Crash ends the process.
+func (l *Lazy) Crash() { panic("on purpose") }
