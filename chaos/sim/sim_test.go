@@ -19,54 +19,64 @@ var (
 	histories = flag.Int("histories", 0, "number of histories of TestSearch; 0 means the usual number")
 )
 
-// TestSearch checks that no promise is broken. It runs a fixed number of histories, so that a slow
-// machine also sees each kind of event.
+// maxSearches is the number of searches of which one must have every kind of event. With a new seed, one search can miss a rare kind.
+const maxSearches = 4
+
+// search checks that no promise is broken. It runs a fixed number of histories, so that a slow
+// machine also sees each kind of event. rarest returns the count of the rarest kind that they must have.
+func search(t *testing.T, s sim.Search, rarest func(*sim.Found) int) {
+	t.Helper()
+	s.Seed, s.Limit = *seed, cmp.Or(*histories, s.Limit)
+	s.For, s.Shrink = 24*time.Hour, 30*time.Second
+	for range maxSearches {
+		f := s.Run()
+		var report strings.Builder
+		f.Report(&report)
+		t.Logf("seed %d: %s", s.Seed, &report)
+		if f.Failed != nil {
+			t.FailNow()
+		}
+		if rarest(f) > 0 {
+			return
+		}
+		t.Logf("these histories lack some kind of event: %+v", f.Stats)
+		s.Seed += uint64(s.Limit)
+	}
+	t.Error("each search lacks some kind of event, so they prove nothing")
+}
+
 func TestSearch(t *testing.T) {
-	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, seeds.Count(10, 110)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
-	var b strings.Builder
-	f.Report(&b)
-	t.Log(b.String())
-	if f.Failed != nil {
-		t.Fail()
-	}
-	if s := f.Stats; s.Faults == 0 || s.Crashes == 0 || s.Refused == 0 || s.Losses == 0 || s.Spawned == 0 || s.Snoozed == 0 || s.Retried == 0 || s.Resized == 0 ||
-		min(s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken) == 0 || s.Leaders <= f.Histories {
-		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
-	}
-	if s := f.Stats; !testing.Short() && min(s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested, s.Seconds, s.Overtaken, s.RarestOfMemory()) == 0 {
-		t.Errorf("the histories lack some rare kind of event: %+v", s)
-	}
+	search(t, sim.Search{Limit: seeds.Count(10, 110)}, func(f *sim.Found) int {
+		s := f.Stats
+		laterLeaders := s.Leaders - f.Histories
+		common := min(laterLeaders, s.Faults, s.Crashes, s.Refused, s.Losses, s.Spawned, s.Snoozed, s.Retried, s.Resized,
+			s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
+		if testing.Short() {
+			return common
+		}
+		return min(common, s.Awaited, s.Saved, s.Continued, s.Resumed, s.Booked, s.Passed, s.Faulted, s.Unseen, s.SetAside, s.Rested,
+			s.Seconds, s.Overtaken, s.RarestOfMemory())
+	})
 }
 
 // TestSearchObjects is like TestSearch for farms that serve objects.
 func TestSearchObjects(t *testing.T) {
-	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Objects: true, Limit: cmp.Or(*histories, seeds.Count(3, 30)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
-	var b strings.Builder
-	f.Report(&b)
-	t.Log(b.String())
-	if f.Failed != nil {
-		t.Fail()
-	}
-	if s := f.Stats; !testing.Short() && min(s.RarestOfObjects(), s.Retried, s.Crashes) == 0 {
-		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
-	}
+	search(t, sim.Search{Objects: true, Limit: seeds.Count(3, 30)}, func(f *sim.Found) int {
+		if testing.Short() {
+			return f.Histories
+		}
+		return min(f.Stats.RarestOfObjects(), f.Stats.Retried, f.Stats.Crashes)
+	})
 }
 
 // TestSearchSteps is like TestSearch for farms that run steps and loops.
 func TestSearchSteps(t *testing.T) {
-	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Steps: true, Limit: cmp.Or(*histories, seeds.Count(3, 20)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
-	var b strings.Builder
-	f.Report(&b)
-	t.Log(b.String())
-	if f.Failed != nil {
-		t.Fail()
-	}
-	if s := f.Stats; !testing.Short() && min(s.RarestOfSteps(), s.Retried, s.Crashes) == 0 {
-		t.Errorf("the histories lack some kind of event, so they prove nothing: %+v", s)
-	}
+	search(t, sim.Search{Steps: true, Limit: seeds.Count(3, 20)}, func(f *sim.Found) int {
+		if testing.Short() {
+			return f.Histories
+		}
+		return min(f.Stats.RarestOfSteps(), f.Stats.Retried, f.Stats.Crashes)
+	})
 }
 
 // TestTranscripts runs histories that found faults in the past.
