@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"sync"
@@ -106,13 +107,15 @@ func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) erro
 		f.mu.Unlock()
 		return 0, sleep(attempt, f.nap)
 	})
+	// At the end, each worker would log that it interrupts its handler, and so bury the results.
+	options := tasks.WorkerOptions{Slots: 1, DrainTimeout: time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
 	begun := time.Now()
 	for range f.size {
 		f.active.Go(func() {
 			c, err := f.dial(ctx)
 			if err == nil {
 				defer c.Close()
-				err = c.Serve(ctx, mux, tasks.WorkerOptions{Slots: 1, DrainTimeout: time.Millisecond})
+				err = c.Serve(ctx, mux, options)
 			}
 			f.fail(fmt.Errorf("a worker has ended: %w", err))
 		})
