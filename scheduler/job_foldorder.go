@@ -236,6 +236,9 @@ func (s *State) stopFolding(j *Job) {
 			s.entry.spent[cancelling] += taskMemory
 			if t := s.Task(f.task); j.counted() {
 				t.inputsDone = f.count // the task's record does not contain this number
+				if s.Level >= spanlessFailures {
+					t.inputsDone = max(f.count, 1) // a task without a span has no count, but it has results
+				}
 				if s.Level >= WholeJobs && !s.unfinished.has(j.ID, t) {
 					t.inputsDone = 0 // no failed input is left, see OnlyUnfolded
 				}

@@ -246,6 +246,25 @@ func TestReceivedInputs(t *testing.T) {
 	}
 }
 
+func TestCancelledJobKeepsTheFailureOfABatchWithoutASpan(t *testing.T) {
+	for level, isRepeated := range map[uint64]bool{spanlessFailures - 1: false, spanlessFailures: true} {
+		s := newScene(t, 1)
+		s.do(&RaiseLevel{Level: level})
+		s.do(&OpenJob{ID: "j", Fold: "f", Ordered: true})
+		s.do(&Submit{ID: "batch", Job: "j", Kind: Run, Inputs: 2})
+		s.do(&Complete{Task: "batch", Attempt: 1, Worker: "w", Incarnation: 1, Status: Permanent, Cause: "failed", InputsDone: 1})
+		s.do(&CancelJob{ID: "j"})
+		s.reload()
+		want := []Unfinished{{Order: s.state.Task("batch").Order, Task: "batch", Owed: true, Part: isRepeated}}
+		if got := s.state.Unfinished("j", 0, 10); !slices.Equal(got, want) {
+			t.Errorf("level %d: a retry must handle %+v, want %+v", level, got, want)
+		}
+		if s.state.OnlyUnfolded(s.state.Task("batch")) == isRepeated {
+			t.Errorf("level %d: a retry repeats the failed input: %v, want %v", level, !isRepeated, isRepeated)
+		}
+	}
+}
+
 // beginFold opens a map with a fold whose first task waits, and ends its two inputs.
 func beginFold(t *testing.T, level uint64, ordered bool) *scene {
 	s := newScene(t, 9)

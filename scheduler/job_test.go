@@ -48,6 +48,8 @@ func checkFailures(s *State, j *Job) error {
 		case !t.State.Final() || t.State == Succeeded && !u.Owed:
 			return fmt.Errorf("job %s: %+v is noted as failed, and is %v", j.ID, u, t.State)
 		case t.State == Succeeded:
+		case j.Round == 0 && t.FoldOf == "" && t.span().Count == 0: // below spanlessFailures, a cancellation notes it as replaced
+			failed++
 		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results unfolded
 		case t.FoldOf != "":
 			folds++

@@ -382,6 +382,9 @@ const (
 	// keptFailures is the level from which a job keeps the records of its removed failures, and from
 	// which a replaced task is not parked. See job_failure.go.
 	keptFailures = 10
+	// spanlessFailures is the level from which the retry of a cancelled job also repeats the failed inputs
+	// of a batch that has no span. See stopFolding.
+	spanlessFailures = 10
 
 	// restartedScripts is the level from which a loop marks its namespaces, and from which the command of
 	// an interrupted step runs its cancelled cells again. See steps_marks.go and steps_repeat.go.
