@@ -570,8 +570,8 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank reports whether pointers and slices of a struct that was empty may get new zero values, now
-// that it has a field. Each gets its own, because the unit does not say which of them were equal.
+// mayBlank reports whether pointers and slices may get new zero values if their struct was empty and has
+// gained a field. The unit does not record which pointers were equal, so each pointer gets a separate value.
 // Only a program accepts that, because it is already deployed. A cell refuses the edit, and keeps its type.
 func (d *decoder) mayBlank(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
