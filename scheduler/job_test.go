@@ -38,18 +38,23 @@ func checkJobs(s *State) error {
 // checkFailures checks that the records of unfinished tasks contain each failed task of a job
 // once.
 func checkFailures(s *State, j *Job) error {
-	failed, folds := uint64(0), uint64(0)
+	var failed, folds, doubtful uint64
 	for _, u := range s.Unfinished(j.ID, 0, 1000) {
 		t := s.UnfinishedTask(u)
 		if t == nil { // the task expired
 			return nil
 		}
+		// Below spanlessFailures, a cancellation notes a failed batch without a span as replaced. The state
+		// does not keep the level of the cancellation, so after a retry such a record can be true or false.
+		mayBeMisnoted := t.FoldOf == "" && t.span().Count == 0 && s.OnlyUnfolded(t)
 		switch {
 		case !t.State.Final() || t.State == Succeeded && !u.Owed:
 			return fmt.Errorf("job %s: %+v is noted as failed, and is %v", j.ID, u, t.State)
 		case t.State == Succeeded:
-		case j.Round == 0 && t.FoldOf == "" && t.span().Count == 0: // below spanlessFailures, a cancellation notes it as replaced
+		case mayBeMisnoted && j.Round == 0:
 			failed++
+		case mayBeMisnoted:
+			doubtful++
 		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results unfolded
 		case t.FoldOf != "":
 			folds++
@@ -57,7 +62,9 @@ func checkFailures(s *State, j *Job) error {
 			failed++
 		}
 	}
-	if j.counted() && (failed > j.Failed || folds > j.FoldFailed || j.Spawned == 0 && (failed != j.Failed || folds != j.FoldFailed)) { // tasks that failed before the job counted its inputs have no record
+	tooMany := failed > j.Failed || folds > j.FoldFailed
+	tooFew := failed+doubtful < j.Failed || folds < j.FoldFailed
+	if j.counted() && (tooMany || j.Spawned == 0 && tooFew) { // tasks that failed before the job counted its inputs have no record
 		return fmt.Errorf("job %s: %d tasks and %d folds are noted as failed, counted %d and %d", j.ID, failed, folds, j.Failed, j.FoldFailed)
 	}
 	if j.counted() && j.Round == 0 && j.Done > j.Inputs { // in these tests, tasks of a retry can have more inputs than the replaced task
