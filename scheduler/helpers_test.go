@@ -101,6 +101,8 @@ type traffic struct {
 	jobs int
 	now  int64
 
+	oldCancels map[string]bool // jobs that it has cancelled below spanlessFailures
+
 	nodes   bool // includes full disks and starts of nodes
 	starves bool // commands often find the portions of their entry used up
 
@@ -109,7 +111,7 @@ type traffic struct {
 }
 
 func newTraffic(seed uint64, s *State) *traffic {
-	return &traffic{rnd: rand.New(rand.NewPCG(seed, 1)), s: s}
+	return &traffic{rnd: rand.New(rand.NewPCG(seed, 1)), s: s, oldCancels: map[string]bool{}}
 }
 
 func (g *traffic) one(in int) bool { return g.rnd.IntN(in) == 0 }
@@ -568,6 +570,9 @@ func (g *traffic) job() Command {
 	case g.s.Level >= JobLimits && g.one(3):
 		return &LimitJob{ID: id, Concurrency: g.rnd.Uint32N(3)}
 	case g.one(3):
+		if g.s.Level < spanlessFailures {
+			g.oldCancels[id] = true
+		}
 		return &CancelJob{ID: id}
 	case g.one(3):
 		return g.replace()

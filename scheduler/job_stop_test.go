@@ -262,9 +262,8 @@ func TestCancelledJobKeepsTheFailureOfABatchWithoutASpan(t *testing.T) {
 		if s.state.OnlyUnfolded(s.state.Task("batch")) == isRepeated {
 			t.Errorf("level %d: a retry repeats the failed input: %v, want %v", level, !isRepeated, isRepeated)
 		}
-		s.do(&Replace{Job: "j", Round: 1})
-		if err := checkJobs(s.state); err != nil {
-			t.Errorf("level %d: after the start of a retry: %v", level, err)
+		if err := checkJobs(s.state); (err == nil) != isRepeated {
+			t.Errorf("level %d: the check of random histories must notice exactly the old record, and says: %v", level, err)
 		}
 	}
 }

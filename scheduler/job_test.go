@@ -4,7 +4,13 @@ import (
 	"fmt"
 )
 
-func checkJobs(s *State) error {
+func checkJobs(s *State) error { return checkJobsAfter(s, nil) }
+
+// checkJobs also knows which jobs the traffic has cancelled by the rule of a released level.
+func (g *traffic) checkJobs(s *State) error { return checkJobsAfter(s, g.oldCancels) }
+
+// checkJobsAfter checks the jobs of a state. oldCancels has those that were cancelled below spanlessFailures.
+func checkJobsAfter(s *State, oldCancels map[string]bool) error {
 	for id, j := range s.jobs {
 		live, folds := uint64(0), uint64(0)
 		for _, t := range s.tasks {
@@ -23,12 +29,12 @@ func checkJobs(s *State) error {
 		if j.Sealed && live+folds == 0 && !j.Resuming && j.Begin != BeginLive && !j.dropsResults(s.Level) { // a later entry ends such a job
 			return fmt.Errorf("job %s is over and open", id)
 		}
-		if err := checkFailures(s, j); err != nil {
+		if err := checkFailures(s, j, oldCancels[j.ID]); err != nil {
 			return err
 		}
 	}
 	for _, j := range s.Jobs("", 1000) {
-		if err := checkFailures(s, j); err != nil {
+		if err := checkFailures(s, j, oldCancels[j.ID]); err != nil {
 			return err
 		}
 	}
@@ -36,25 +42,18 @@ func checkJobs(s *State) error {
 }
 
 // checkFailures checks that the records of unfinished tasks contain each failed task of a job
-// once.
-func checkFailures(s *State, j *Job) error {
-	var failed, folds, doubtful uint64
+// once. An old cancellation of an ordered job can note a batch without a span wrongly, which no retry corrects.
+func checkFailures(s *State, j *Job, hadOldCancel bool) error {
+	failed, folds := uint64(0), uint64(0)
 	for _, u := range s.Unfinished(j.ID, 0, 1000) {
 		t := s.UnfinishedTask(u)
 		if t == nil { // the task expired
 			return nil
 		}
-		// Below spanlessFailures, a cancellation notes a failed batch without a span as replaced. The state
-		// does not keep the level of the cancellation, so after a retry such a record can be true or false.
-		mayBeMisnoted := t.FoldOf == "" && t.span().Count == 0 && s.OnlyUnfolded(t)
 		switch {
 		case !t.State.Final() || t.State == Succeeded && !u.Owed:
 			return fmt.Errorf("job %s: %+v is noted as failed, and is %v", j.ID, u, t.State)
 		case t.State == Succeeded:
-		case mayBeMisnoted && j.Round == 0:
-			failed++
-		case mayBeMisnoted:
-			doubtful++
 		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results unfolded
 		case t.FoldOf != "":
 			folds++
@@ -62,8 +61,11 @@ func checkFailures(s *State, j *Job) error {
 			failed++
 		}
 	}
+	if j.Ordered && hadOldCancel {
+		failed = j.Failed
+	}
 	tooMany := failed > j.Failed || folds > j.FoldFailed
-	tooFew := failed+doubtful < j.Failed || folds < j.FoldFailed
+	tooFew := failed < j.Failed || folds < j.FoldFailed
 	if j.counted() && (tooMany || j.Spawned == 0 && tooFew) { // tasks that failed before the job counted its inputs have no record
 		return fmt.Errorf("job %s: %d tasks and %d folds are noted as failed, counted %d and %d", j.ID, failed, folds, j.Failed, j.FoldFailed)
 	}

@@ -150,7 +150,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	checks := []func(*State) error{checkLines, checkSchedules, h.checkNamespaces, checkParts, checkJobs, checkRetained, checkParked,
+	checks := []func(*State) error{checkLines, checkSchedules, h.checkNamespaces, checkParts, checkRetained, checkParked,
 		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
 	if !s.hasPendingChanges() {
 		checks = append(checks, checkTasks, checkWorkers, checkClaims, checkBlocked, checkReady, checkNeeds, h.flow.check, checkDue, h.checkDependents, checkOrdered)
@@ -389,7 +389,7 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 	if err := h.record(s, c, s.effects[began:]); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	if err := h.check(s); err != nil {
+	if err := errors.Join(h.check(s), g.checkJobs(s)); err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
 	effects := s.take()

@@ -40,7 +40,7 @@ func TestRefoundAnyState(t *testing.T) {
 			t.Fatal(err)
 		}
 		s = mustLoad(s.settled())
-		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkNeeds(s), checkSchedules(s), checkParts(s), checkJobs(s), checkParked(s),
+		if err := errors.Join(checkTasks(s), checkWorkers(s), checkReady(s), checkNeeds(s), checkSchedules(s), checkParts(s), g.checkJobs(s), checkParked(s),
 			checkLines(s), checkBlocked(s)); err != nil {
 			t.Fatal(err)
 		}
