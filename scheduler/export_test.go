@@ -21,6 +21,7 @@ var (
 
 	DescribeEffect    = Effect.describe
 	HasPendingChanges = (*State).hasPendingChanges
+	IsPostponed       = (*TaskRecord).isPostponed
 	UseUpPortions     = (*State).useUpPortions
 )
 

@@ -255,7 +255,7 @@ func (h *history) do(c Command) Result {
 	if other := results[len(results)-1]; r != other {
 		h.abort(diverged, "the answer is %+v, and after a restart %+v", r, other)
 	}
-	if r.Code != Missing || !r.Passing { // no user sees that a report has waited for the next entry
+	if isSeenByUsers(c, r) {
 		h.answers = append(h.answers, r.Code)
 	}
 	if r.Code == OK {
@@ -272,6 +272,13 @@ func (h *history) do(c Command) Result {
 		h.nextEntry()
 	}
 	return r
+}
+
+// isSeenByUsers is false if an answer only says whether a chunk was still stored, or that a report must come again.
+func isSeenByUsers(c Command, r Result) bool {
+	_, isUpload := WithoutToken(c).(*Upload)
+	isStored := isUpload && (r.Code == OK || r.Code == Duplicate)
+	return r.Code != Missing && !isStored
 }
 
 // send is do for a client or worker, which supplies missing chunks and repeats its command.

@@ -28,27 +28,27 @@ var intendedDifferences = []intendedDifference{
 		}},
 	{"the parts of a fold task keep its place and its results, which count as memory",
 		"map, fold, batches, failure", func(d difference) bool {
-			isPart := func(t *TaskRecord) bool {
-				return t.FoldOf != "" && strings.Contains(strings.TrimPrefix(t.ID, t.FoldOf), "-")
-			}
+			isPart := func(t *TaskRecord) bool { return d.seen.parts[t.ID] }
 			before, now := d.tasks()
 			isLive := before != nil && now != nil && !before.State.Final()
 			startsInPlace := d.aspect == taskState && isLive && now.State == Running
 			isHurried := d.aspect == priority && isLive && now.Priority == before.Priority+1 // as in a full memory
 			isRefused := d.aspect == answers && strings.Contains(d.newest.refusals, "takes no new work")
-			comesFromParts := startsInPlace || isHurried || isRefused
+			isOutrun := d.aspect == taskState && isLive && now.State == Queued && strings.Contains(d.newest.s.WaitsFor(now), "runs alone")
+			lacksMemory := d.aspect == taskState && now != nil && strings.HasPrefix(d.newest.s.WaitsFor(now), "memory of the nodes")
+			comesFromParts := startsInPlace || isHurried || isRefused || isOutrun || lacksMemory
 			return comesFromParts && slices.ContainsFunc(d.newest.live(), isPart)
 		}},
 	{"later tasks stay behind the messages that a step withholds",
 		"step, killed client, call a sender, message", func(d difference) bool {
 			isBehind := d.aspect == obstacle && d.before == ""
-			return isBehind || (d.aspect == lineOrder && differsInTimers(d))
+			return isBehind || (d.aspect == lineOrder && (differsInTimers(d) || swapsWithheld(d)))
 		}},
 	{"a loop keeps the order of sending after one of its messages has waited or expired",
 		"loop, burst of messages, wait for a change", func(d difference) bool {
 			isAffected := func(id string) bool {
 				loop, _, isOfLoop := strings.Cut(id, "/r")
-				return isOfLoop && d.passings[loop]
+				return isOfLoop && d.seen.passings[loop]
 			}
 			return d.aspect == lineOrder && slices.ContainsFunc(strings.Fields(d.before+d.now), isAffected)
 		}},
@@ -62,7 +62,10 @@ var intendedDifferences = []intendedDifference{
 		"loop, message, message with options, resources, failure, resumption", func(d difference) bool {
 			before, now := d.tasks()
 			isMessage := before != nil && now != nil && now.Origin() != ""
-			return d.aspect == limits && isMessage && now.Requirements() != nil && !bookedFor(before).Covers(bookedFor(now))
+			if d.aspect != limits || !isMessage {
+				return false
+			}
+			return !bookedFor(before).Covers(bookedFor(now)) || durationOf(now) > durationOf(before)
 		}},
 	{"a deployed call takes turns by the needs that its loop gives it",
 		"loop, objects, deploy, request, resources", func(d difference) bool {
@@ -93,7 +96,8 @@ var intendedDifferences = []intendedDifference{
 				return false
 			}
 			isMessage := strings.Contains(now.Origin(), "/r") || messageOfLoop.MatchString(d.name) // a retry removes its origin
-			return isMessage && before.Retries == 0 && now.Retries > 0
+			hasLentBackoff := backoffOf(before) == 0 && backoffOf(now) > 0
+			return isMessage && now.Retries > 0 && (before.Retries == 0 || hasLentBackoff)
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
 		"loop, prepared namespaces, wait for days", func(d difference) bool {
@@ -101,7 +105,10 @@ var intendedDifferences = []intendedDifference{
 			isKept := d.aspect == taskState && d.before == "" && isFinished
 			isSetup := isKept && !strings.Contains(d.name, "/") && d.newest.tookEffect["loop"]
 			isReset := d.aspect == answers && strings.Contains(d.newest.refusals, "back to their content")
-			isRepaired := d.aspect == answers && d.action == "undo a loop" && hasLoop(d.newest, func(x *StepDetails) bool { return x.Repaired })
+			_, now := d.tasks()
+			savesMore := d.aspect == taskState && now != nil && IsPostponed(now) // for the undo, so its report exceeds the portion
+			isUndo := d.aspect == answers && d.action == "undo a loop"
+			isRepaired := (isUndo || savesMore) && hasLoop(d.newest, func(x *StepDetails) bool { return x.Repaired })
 			return isSetup || isReset || isRepaired
 		}},
 	{"a loop passes a wave that has lost all its tasks",
@@ -116,15 +123,23 @@ var intendedDifferences = []intendedDifference{
 			isChecked := slices.Contains([]string{"deploy", "remove a deployment", "hand over a token"}, d.action)
 			return d.aspect == answers && isChecked && strings.Contains(d.newest.refusals, "loop ")
 		}},
+	{"loops and open jobs keep the rights of a token that has expired",
+		"secured farm, expiring token, loop, failure, replace a token, wait for days", func(d difference) bool {
+			if d.aspect != token || d.before != "" {
+				return false
+			}
+			expires := d.newest.s.Token(d.name).Expires
+			hadLastingWork := d.newest.tookEffect["loop"] || d.newest.tookEffect["map"]
+			return hadLastingWork && expires != 0 && expires < d.newest.s.Clock
+		}},
 	{"the removal of job j leaves the tasks of an unrelated loop or task j.0 alone",
 		"map, remove a job, loop, borrowed ID", func(d difference) bool {
 			return slices.ContainsFunc([]string{"j.0", "j.1"}, func(id string) bool {
 				isKept := d.aspect == taskState && d.before == "" && strings.HasPrefix(d.name, id+"/")
 				wasRefused := d.aspect == answers && strings.Contains(d.released.refusals, "has submitted task "+id+"/")
-				loop, task := d.newest.s.StepInfo(id, nil), d.newest.s.Task(id)
+				loop := d.newest.s.StepInfo(id, nil)
 				isLoop := loop != nil && loop.Rounds > 0
-				isOwnTask := task != nil && task.Job == ""
-				isUnrelated := isLoop || isOwnTask
+				isUnrelated := isLoop || d.seen.borrowed[id]
 				return (isKept || wasRefused) && isUnrelated
 			})
 		}},
@@ -179,6 +194,22 @@ func differsInTimers(d difference) bool {
 	return hasMessage && hasTimer && slices.Equal(before[:shared], now[:shared])
 }
 
+// swapsWithheld reports whether a line first differs in that a withheld message is now ahead of another one, or of a
+// dependent task. That task can follow the message within the command that admits both, so it shows no obstacle.
+func swapsWithheld(d difference) bool {
+	before, now := strings.Fields(d.before), strings.Fields(d.now)
+	for i := range min(len(before), len(now)) {
+		leader, follower := now[i], before[i]
+		if leader == follower {
+			continue
+		}
+		areOfLoops := messageOfLoop.MatchString(leader) && messageOfLoop.MatchString(follower)
+		hasWaited := d.seen.withheld[follower] || d.seen.awaiting[follower]
+		return d.seen.withheld[leader] && hasWaited && !areOfLoops
+	}
+	return false
+}
+
 // hasLoop reports whether the farm remembers a loop that fulfils a condition.
 func hasLoop(h *history, fulfils func(*StepDetails) bool) bool {
 	return slices.ContainsFunc(slices.Concat(loopIDs, borrowedIDs), func(id string) bool {
@@ -197,24 +228,4 @@ func isInStalledLoop(h *history, message *TaskRecord) bool {
 	return !slices.ContainsFunc(h.live(), func(t *TaskRecord) bool {
 		return strings.HasPrefix(t.Origin(), id+"/r") && (t.State == Running || t.Blocked() || h.s.Waiting(t))
 	})
-}
-
-// passings has the loops in which a message has waited in farm.Wait or has expired, so that it has
-// left the order of its line.
-type passings map[string]bool
-
-func (p passings) follow(h *history, e *event) {
-	note := func(t *TaskRecord) {
-		if loop, _, isOfLoop := strings.Cut(t.Origin(), "/r"); isOfLoop {
-			p[loop] = true
-		}
-	}
-	if c, isReport := e.command.(*Complete); isReport && c.Status == Blocked && e.result.Code == OK {
-		note(h.s.Task(c.Task))
-	}
-	for _, x := range e.effects {
-		if x.Kind == TaskEnded && strings.Contains(strings.Join(x.Task.ReadCauses(), " "), "expired") {
-			note(x.Task)
-		}
-	}
 }

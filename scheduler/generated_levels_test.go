@@ -22,7 +22,7 @@ import (
 // fact is something that a user can see.
 type fact struct {
 	aspect aspect
-	name   string // of a task, namespace, job, loop or filter
+	name   string // of a task, namespace, job, loop, token or filter
 }
 
 type aspect string
@@ -30,6 +30,7 @@ type aspect string
 const (
 	answers    aspect = "the answers to the commands"
 	taskState  aspect = "the state of task"
+	token      aspect = "the token"
 	priority   aspect = "the priority of task"
 	limits     aspect = "the resources, timeout and retries of task"
 	taskBody   aspect = "the body of task"
@@ -76,7 +77,7 @@ func (h *history) view() map[fact]string {
 		id := stableID(t.ID)
 		v[fact{taskState, id}] = t.State.String() + " " + t.Worker
 		v[fact{priority, id}] = fmt.Sprint(t.Priority)
-		v[fact{limits, id}] = fmt.Sprint(t.Requirements(), t.Timeout, t.Retries)
+		v[fact{limits, id}] = fmt.Sprint(t.Requirements(), durationOf(t), t.Timeout, t.Retries, backoffOf(t))
 		v[fact{taskBody, id}] = string(t.ReadBody())
 		switch {
 		case t.State == Running || h.s.Waiting(t):
@@ -98,7 +99,26 @@ func (h *history) view() map[fact]string {
 	for _, x := range h.s.Loops(nil) {
 		v[fact{loopState, x.ID}] = fmt.Sprint(x.State, x.Done, x.Failures)
 	}
+	for _, x := range h.s.Tokens() {
+		v[fact{token, x.ID}] = "known"
+	}
 	return v
+}
+
+// durationOf returns the time for which the worker of a task must still live.
+func durationOf(t *TaskRecord) int64 {
+	if r := t.Requirements(); r != nil {
+		return r.Duration
+	}
+	return 0
+}
+
+// backoffOf returns the longest wait before a retry of a task.
+func backoffOf(t *TaskRecord) int64 {
+	if t.Options == nil {
+		return 0
+	}
+	return t.Options.BackoffMax
 }
 
 // searches returns the facts that come from the index.
@@ -143,49 +163,56 @@ type comparison struct {
 	released, newest *history
 	move             int    // the number of the current one
 	action           string // its name
-	passings         passings
+	seen             *sightings
 	differences      []difference // the first ones
-	areOfSearches    bool         // they can stem from any of the last moves
 }
 
 // movesPerSearch is the number of moves between two comparisons of the filters.
 const movesPerSearch = 30
 
 // compareLevels compares the farms after each action. The later commands of an action can replace an intended
-// difference by its consequences, so an action that leaves an unexplained one is played again, event by event.
+// difference by its consequences, which may show only after further actions. So a plan that ends at an
+// unexplained difference is played again, event by event.
 func compareLevels(p *plan, tracing bool) *comparison {
-	const none = -1
 	p = p.without("earlier level", "look at everything", "send damaged commands").without(newFeatures...)
-	c := playLevels(p, tracing, none)
-	if !c.isUnexplained() || c.areOfSearches {
+	c := playLevels(p, tracing, (*comparison).compareActions)
+	if !c.isUnexplained() {
 		return c
 	}
-	if slow := playLevels(p, tracing, c.move); slow.move == c.move && len(slow.differences) > 0 {
+	slow := playLevels(p, tracing, (*comparison).compareEvents)
+	isCause := len(slow.reasons()) > 0 || (slow.isUnexplained() && slow.move == c.move)
+	if isCause && slow.move <= c.move {
 		return slow
 	}
 	return c
 }
 
-// playLevels plays a plan until the farms differ. During the slow move it compares them after each event.
-func playLevels(p *plan, tracing bool, slowMove int) *comparison {
-	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), passings: passings{}}
+// playLevels plays a plan until the farms differ.
+func playLevels(p *plan, tracing bool, compareMove func(*comparison, move) bool) *comparison {
+	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), seen: newSightings()}
 	c.released.isAlone, c.newest.isAlone = true, true
 	c.released.tracing, c.newest.tracing = tracing, tracing
 	isAlike := c.compare((*history).begin, (*history).view)
 	for i := 0; isAlike && i < len(p.moves); i++ {
 		c.move, c.action = i, p.moves[i].name
-		c.released.promises, c.newest.promises = []promise{}, []promise{c.passings} // other tests check the real ones
-		if i == slowMove {
-			isAlike = c.compareEvents(p.moves[i])
-		} else {
-			isAlike = c.compare(func(h *history) { h.act(p.moves[i]) }, (*history).view)
-		}
+		c.released.promises, c.newest.promises = []promise{}, []promise{c.seen} // other tests check the real ones
+		isAlike = compareMove(c, p.moves[i])
 		if isAlike && ((i+1)%movesPerSearch == 0 || i+1 == len(p.moves)) {
-			isAlike = c.compare(func(*history) {}, (*history).searches)
-			c.areOfSearches = !isAlike
+			isAlike = c.compareSearches()
 		}
 	}
 	return c
+}
+
+// compareActions lets both farms make a move, and reports whether they then look alike.
+func (c *comparison) compareActions(m move) bool {
+	return c.compare(func(h *history) { h.act(m) }, (*history).view)
+}
+
+// compareSearches reports whether the filters agree. A search begins a log entry, whose work can be the real difference.
+func (c *comparison) compareSearches() bool {
+	c.compare(func(*history) {}, (*history).searches)
+	return c.compare(func(*history) {}, (*history).view)
 }
 
 // compare lets both farms do something, and reports whether they then look alike.
@@ -277,9 +304,16 @@ func (c *comparison) explain() string {
 	return fmt.Sprintf("seed %d, about %s: mend the code, or add a row to intendedDifferences\n%s", p.seed, p.subject.name, strings.Join(lines, "\n"))
 }
 
+// hiddenCauses has seeds in which an intended difference is hard to recognise.
+var hiddenCauses = []uint64{
+	9001149,              // one action splits a batch and ends its parts
+	8100004774,           // a latecomer comes and goes within one action
+	8557675689640198330,  // a retried message follows a withheld one
+	11033384608166052050, // the report in a repaired loop exceeds the portion
+}
+
 func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
-	const hiddenCause = 9001149 // one action splits a batch and ends its parts, so it must be played again
-	for _, seed := range slices.AppendSeq([]uint64{hiddenCause}, seeds.Range(60, 250)) {
+	for _, seed := range slices.AppendSeq(slices.Clone(hiddenCauses), seeds.Range(60, 250)) {
 		if c := compareLevels(newPlan(seed), false); c.isUnexplained() {
 			t.Fatal(c.explain())
 		}

@@ -1,0 +1,64 @@
+package scheduler_test
+
+import (
+	"strings"
+
+	. "farm/scheduler"
+)
+
+// sightings has the events at the newest level that can explain a later difference, and that the state forgets.
+type sightings struct {
+	passings map[string]bool // loops in which a message has left the order of its line, by farm.Wait or by expiring
+	withheld map[string]bool // stable IDs of the messages that a step or loop has withheld
+	awaiting map[string]bool // stable IDs of the subtasks with a dependency
+	parts    map[string]bool // fold tasks that a report has divided, and their parts
+	borrowed map[string]bool // IDs that a finished task outside the job j has had
+}
+
+func newSightings() *sightings {
+	return &sightings{passings: map[string]bool{}, withheld: map[string]bool{}, awaiting: map[string]bool{},
+		parts: map[string]bool{}, borrowed: map[string]bool{}}
+}
+
+func (s *sightings) follow(h *history, e *event) {
+	if c, isReport := e.command.(*Complete); isReport && e.result.Code == OK {
+		s.followReport(h, c)
+	}
+	for _, x := range e.effects {
+		if x.Kind != TaskEnded {
+			continue
+		}
+		if strings.Contains(strings.Join(x.Task.ReadCauses(), " "), "expired") {
+			s.notePassing(x.Task)
+		}
+		if x.Task.Job != "j" {
+			s.borrowed[x.Task.ID] = true
+		}
+	}
+}
+
+func (s *sightings) followReport(h *history, c *Complete) {
+	if c.Status == Blocked {
+		s.notePassing(h.s.Task(c.Task))
+	}
+	for _, p := range c.Parts {
+		if t := h.s.Task(p.ID); t != nil && t.FoldOf != "" {
+			s.parts[p.ID] = true
+		}
+	}
+	for _, child := range c.Submits {
+		t := h.s.Task(child.ID)
+		if t == nil || t.State.Final() {
+			continue
+		}
+		obstacle := h.s.WaitsFor(t)
+		s.withheld[stableID(t.ID)] = strings.HasPrefix(obstacle, "the cell of step") || strings.Contains(obstacle, "its round in loop")
+		s.awaiting[stableID(t.ID)] = len(child.Options.After) > 0
+	}
+}
+
+func (s *sightings) notePassing(t *TaskRecord) {
+	if loop, _, isOfLoop := strings.Cut(t.Origin(), "/r"); isOfLoop {
+		s.passings[loop] = true
+	}
+}
