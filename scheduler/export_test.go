@@ -25,6 +25,17 @@ var (
 	UseUpPortions     = (*State).useUpPortions
 )
 
+// OwnsLoopOrJob reports whether a loop or an open job has the rights of a token.
+func OwnsLoopOrJob(s *State, token string) bool {
+	for w := range s.lasting(forHeir) {
+		isLoopOrJob := w.kind == lastingLoop || w.kind == lastingJob
+		if isLoopOrJob && s.access.tokens.ownerOf(w.by) == token {
+			return true
+		}
+	}
+	return false
+}
+
 // MemoryForSmallPortions is the greatest limit with which each portion has one task.
 const MemoryForSmallPortions = portionPart * (taskMemory - 1)
 

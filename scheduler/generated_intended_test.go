@@ -87,17 +87,25 @@ var intendedDifferences = []intendedDifference{
 		"loop, objects, checkpoint, failure, resumption, second method", func(d difference) bool {
 			before, now := d.tasks()
 			isPart := before != nil && now != nil && now.Parent == ""
-			return d.aspect == taskBody && isPart && d.released.s.HasCheckpoint(before.ID) && !d.newest.s.HasCheckpoint(now.ID)
+			if !isPart || !d.released.s.HasCheckpoint(before.ID) {
+				return false
+			}
+			loop, _, _ := strings.Cut(now.ID, "/r")
+			x := d.newest.s.StepInfo(loop, nil)
+			isRefused := d.aspect == taskState && now.State.Final() && x != nil && x.Refusal != "" // the new part cannot be created
+			return isRefused || (d.aspect == taskBody && !d.newest.s.HasCheckpoint(now.ID))
 		}},
-	{"the messages of a loop get its retries",
+	{"the messages of a loop get its retries, and resumed tasks get a backoff with theirs",
 		"loop, message, retries", func(d difference) bool {
 			before, now := d.tasks()
 			if d.aspect != limits || before == nil || now == nil {
 				return false
 			}
 			isMessage := strings.Contains(now.Origin(), "/r") || messageOfLoop.MatchString(d.name) // a retry removes its origin
-			hasLentBackoff := backoffOf(before) == 0 && backoffOf(now) > 0
-			return isMessage && now.Retries > 0 && (before.Retries == 0 || hasLentBackoff)
+			hasLentRetries := isMessage && before.Retries == 0
+			// Below the newest level, only a resumption gives retries, and no backoff with them.
+			hasLentBackoff := backoffOf(before) == 0 && backoffOf(now) > 0 && d.newest.tookEffect["resumption"]
+			return now.Retries > 0 && (hasLentRetries || (hasLentBackoff && now.Retries == before.Retries))
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
 		"loop, prepared namespaces, wait for days", func(d difference) bool {
@@ -129,8 +137,7 @@ var intendedDifferences = []intendedDifference{
 				return false
 			}
 			expires := d.newest.s.Token(d.name).Expires
-			hadLastingWork := d.newest.tookEffect["loop"] || d.newest.tookEffect["map"]
-			return hadLastingWork && expires != 0 && expires < d.newest.s.Clock
+			return OwnsLoopOrJob(d.newest.s, d.name) && expires != 0 && expires < d.newest.s.Clock
 		}},
 	{"the removal of job j leaves the tasks of an unrelated loop or task j.0 alone",
 		"map, remove a job, loop, borrowed ID", func(d difference) bool {
@@ -194,7 +201,7 @@ func differsInTimers(d difference) bool {
 	return hasMessage && hasTimer && slices.Equal(before[:shared], now[:shared])
 }
 
-// swapsWithheld reports whether a line first differs in that a withheld message is now ahead of another one, or of a
+// swapsWithheld reports whether a line first differs in that a withheld message is now ahead of a later one, or of a
 // dependent task. That task can follow the message within the command that admits both, so it shows no obstacle.
 func swapsWithheld(d difference) bool {
 	before, now := strings.Fields(d.before), strings.Fields(d.now)
@@ -204,10 +211,20 @@ func swapsWithheld(d difference) bool {
 			continue
 		}
 		areOfLoops := messageOfLoop.MatchString(leader) && messageOfLoop.MatchString(follower)
-		hasWaited := d.seen.withheld[follower] || d.seen.awaiting[follower]
-		return d.seen.withheld[leader] && hasWaited && !areOfLoops
+		isLater := d.seen.withheld[follower] && d.newest.orderOf(follower) > d.newest.orderOf(leader)
+		return d.seen.withheld[leader] && (isLater || d.seen.awaiting[follower]) && !areOfLoops
 	}
 	return false
+}
+
+// orderOf returns the place of a live task in the order of submissions and retries, or 0.
+func (h *history) orderOf(stable string) uint64 {
+	for _, t := range h.live() {
+		if stableID(t.ID) == stable {
+			return t.Order
+		}
+	}
+	return 0
 }
 
 // hasLoop reports whether the farm remembers a loop that fulfils a condition.

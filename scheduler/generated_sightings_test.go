@@ -31,6 +31,9 @@ func (s *sightings) follow(h *history, e *event) {
 		if strings.Contains(strings.Join(x.Task.ReadCauses(), " "), "expired") {
 			s.notePassing(x.Task)
 		}
+		if x.Task.State == Succeeded {
+			delete(s.parts, x.Task.ID) // a later job can have the same IDs
+		}
 		if x.Task.Job != "j" {
 			s.borrowed[x.Task.ID] = true
 		}

@@ -391,7 +391,8 @@ const (
 	restartedScripts = 10
 	// undoneRepairs is the level from which a repaired loop can be undone. See steps_repair.go.
 	undoneRepairs = 10
-	// lentRetries is the level from which the messages of a loop get its retries. See lendOptions.
+	// lentRetries is the level from which the messages of a loop get its retries, and resumed
+	// tasks get a backoff with their first retries. See lendRetries.
 	lentRetries = 10
 	// correctedCells is the level from which the new code of a resumed loop also replaces a cell with a
 	// checkpoint. See continuesCheckpoint.

@@ -198,15 +198,22 @@ func (x *stepRecord) lendOptions(t *TaskRecord, level uint64) {
 	if t.Namespace == "" {
 		return
 	}
-	if level >= lentRetries && t.Retries == 0 && x.task.Retries > 0 {
-		t.Retries = x.task.Retries
-		if from := x.task.Options; t.Options.BackoffMax == 0 {
-			t.Options.Backoff, t.Options.BackoffMax = from.Backoff, from.BackoffMax
-		}
-	}
+	x.lendRetries(t, level)
 	t.Timeout = cmp.Or(t.Timeout, x.task.Timeout)
 	t.Options.Requires = cmp.Or(t.Options.Requires, x.task.Options.Requires)
 	t.Options.Needs = x.withLevel(t.Options.Needs)
+}
+
+// lendRetries gives a task without retries those of its step. It also gets their backoff, unless it
+// has its own, because otherwise a short outage would use up all retries at once.
+func (x *stepRecord) lendRetries(t *TaskRecord, level uint64) {
+	if level < lentRetries || t.Retries > 0 || x.task.Retries == 0 {
+		return
+	}
+	t.Retries = x.task.Retries
+	if from := x.task.Options; t.Options.BackoffMax == 0 {
+		t.Options.Backoff, t.Options.BackoffMax = from.Backoff, from.BackoffMax
+	}
 }
 
 // withLevel adds the feature level that a worker needs for the tasks of a loop.

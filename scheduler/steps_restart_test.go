@@ -316,6 +316,28 @@ func TestLoopLendsItsRetries(t *testing.T) {
 	}
 }
 
+func TestResumedMessageWaitsBetweenItsRetries(t *testing.T) {
+	for level, want := range map[uint64]bool{recordedSteps: false, lentRetries: true} {
+		s := newSceneOfLevel(t, level)
+		s.do(loopOf(1, false))
+		cell := s.state.Head("c0").ID
+		s.do(s.logReport(cell, "c1"))
+		s.runRound()
+		message := cell + "/0"
+		s.end(message, Failure)
+		resumption := loopOf(1, true)
+		resumption.Task.Retries, resumption.Task.Options = 1, &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}
+		s.do(resumption)
+		s.end(message, Failure)
+		if waits := s.state.Task(message).NotBefore > s.state.Clock; waits != want {
+			t.Errorf("at level %d the message waits: %v, want %v", level, waits, want)
+		}
+		s.wait(second)
+		s.runAll()
+		s.wantLog("c1", "> x xc0")
+	}
+}
+
 func TestCorrectedCodeReplacesACellWithACheckpoint(t *testing.T) {
 	for _, c := range []struct {
 		level      uint64

@@ -125,6 +125,7 @@ func (s *State) reviseMessage(x *stepRecord, t *TaskRecord) {
 	from, o := x.task, t.Options
 	if t.Namespace != "" {
 		t.Timeout = max(from.Timeout, t.Timeout)
+		x.lendRetries(t, s.Level)
 		t.Retries = max(from.Retries, t.Retries)
 		o.Requires = s.resumedRequirements(t, from.Options.Requires)
 	}
