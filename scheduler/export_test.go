@@ -25,6 +25,9 @@ var (
 	UseUpPortions     = (*State).useUpPortions
 )
 
+// IsOfStep reports whether a task belongs to a step or loop.
+func IsOfStep(t *TaskRecord) bool { return t.link() != nil }
+
 // OwnsLoopOrJob reports whether a loop or an open job has the rights of a token.
 func OwnsLoopOrJob(s *State, token string) bool {
 	for w := range s.lasting(forHeir) {

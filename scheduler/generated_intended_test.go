@@ -103,8 +103,8 @@ var intendedDifferences = []intendedDifference{
 			}
 			isMessage := strings.Contains(now.Origin(), "/r") || messageOfLoop.MatchString(d.name) // a retry removes its origin
 			hasLentRetries := isMessage && before.Retries == 0
-			// Below the newest level, only a resumption gives retries, and no backoff with them.
-			hasLentBackoff := backoffOf(before) == 0 && backoffOf(now) > 0 && d.newest.tookEffect["resumption"]
+			mayBeResumed := IsOfStep(now) && d.newest.tookEffect["resumption"]
+			hasLentBackoff := mayBeResumed && backoffOf(before) == 0 && backoffOf(now) > 0
 			return now.Retries > 0 && (hasLentRetries || (hasLentBackoff && now.Retries == before.Retries))
 		}},
 	{"a loop keeps its setup, refuses to continue after a reset, and is undone with its repair",
@@ -202,7 +202,7 @@ func differsInTimers(d difference) bool {
 }
 
 // swapsWithheld reports whether a line first differs in that a withheld message is now ahead of a later one, or of a
-// dependent task. That task can follow the message within the command that admits both, so it shows no obstacle.
+// dependent or retried task. That task can follow the message within the command that admits both, so it shows no obstacle.
 func swapsWithheld(d difference) bool {
 	before, now := strings.Fields(d.before), strings.Fields(d.now)
 	for i := range min(len(before), len(now)) {
@@ -211,20 +211,10 @@ func swapsWithheld(d difference) bool {
 			continue
 		}
 		areOfLoops := messageOfLoop.MatchString(leader) && messageOfLoop.MatchString(follower)
-		isLater := d.seen.withheld[follower] && d.newest.orderOf(follower) > d.newest.orderOf(leader)
-		return d.seen.withheld[leader] && (isLater || d.seen.awaiting[follower]) && !areOfLoops
+		isLater := d.seen.withheld[follower] && d.seen.sent[follower] > d.seen.sent[leader]
+		return d.seen.withheld[leader] && (isLater || d.seen.delayed[follower]) && !areOfLoops
 	}
 	return false
-}
-
-// orderOf returns the place of a live task in the order of submissions and retries, or 0.
-func (h *history) orderOf(stable string) uint64 {
-	for _, t := range h.live() {
-		if stableID(t.ID) == stable {
-			return t.Order
-		}
-	}
-	return 0
 }
 
 // hasLoop reports whether the farm remembers a loop that fulfils a condition.

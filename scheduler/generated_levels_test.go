@@ -182,7 +182,7 @@ func compareLevels(p *plan, tracing bool) *comparison {
 	slow := playLevels(p, tracing, (*comparison).compareEvents)
 	isCause := len(slow.reasons()) > 0 || (slow.isUnexplained() && slow.move == c.move)
 	isOfSearch := c.differences[0].aspect == selection || c.differences[0].aspect == statusLine
-	isOutdated := isOfSearch && slow.move < c.move-movesPerSearch // the filters have agreed since
+	isOutdated := isOfSearch && slow.move/movesPerSearch < c.move/movesPerSearch // the filters have agreed since
 	if isCause && slow.move <= c.move && !isOutdated {
 		return slow
 	}

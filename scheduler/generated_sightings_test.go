@@ -8,16 +8,17 @@ import (
 
 // sightings has the events at the newest level that can explain a later difference, and that the state forgets.
 type sightings struct {
-	passings map[string]bool // loops in which a message has left the order of its line, by farm.Wait or by expiring
-	withheld map[string]bool // stable IDs of the messages that a step or loop has withheld
-	awaiting map[string]bool // stable IDs of the subtasks with a dependency
-	parts    map[string]bool // fold tasks that a report has divided, and their parts
-	borrowed map[string]bool // IDs that a finished task outside the job j has had
+	passings map[string]bool   // loops in which a message has left the order of its line, by farm.Wait or by expiring
+	withheld map[string]bool   // stable IDs of the messages that a step or loop has withheld
+	sent     map[string]uint64 // by stable ID: the order in which the subtasks were sent
+	delayed  map[string]bool   // stable IDs of the subtasks with a dependency, and of tasks that have ended without success
+	parts    map[string]bool   // fold tasks that a report has divided, and their parts
+	borrowed map[string]bool   // IDs that a finished task outside the job j has had
 }
 
 func newSightings() *sightings {
-	return &sightings{passings: map[string]bool{}, withheld: map[string]bool{}, awaiting: map[string]bool{},
-		parts: map[string]bool{}, borrowed: map[string]bool{}}
+	return &sightings{passings: map[string]bool{}, withheld: map[string]bool{}, sent: map[string]uint64{},
+		delayed: map[string]bool{}, parts: map[string]bool{}, borrowed: map[string]bool{}}
 }
 
 func (s *sightings) follow(h *history, e *event) {
@@ -31,6 +32,7 @@ func (s *sightings) follow(h *history, e *event) {
 		if strings.Contains(strings.Join(x.Task.ReadCauses(), " "), "expired") {
 			s.notePassing(x.Task)
 		}
+		s.delayed[stableID(x.Task.ID)] = x.Task.State != Succeeded
 		if x.Task.State == Succeeded {
 			delete(s.parts, x.Task.ID) // a later job can have the same IDs
 		}
@@ -56,7 +58,8 @@ func (s *sightings) followReport(h *history, c *Complete) {
 		}
 		obstacle := h.s.WaitsFor(t)
 		s.withheld[stableID(t.ID)] = strings.HasPrefix(obstacle, "the cell of step") || strings.Contains(obstacle, "its round in loop")
-		s.awaiting[stableID(t.ID)] = len(child.Options.After) > 0
+		s.sent[stableID(t.ID)] = t.Order
+		s.delayed[stableID(t.ID)] = len(child.Options.After) > 0
 	}
 }
 

@@ -66,7 +66,8 @@ func checkFailures(s *State, j *Job, hadOldCancel bool) error {
 	}
 	tooMany := failed > j.Failed || folds > j.FoldFailed
 	tooFew := failed < j.Failed || folds < j.FoldFailed
-	if j.counted() && (tooMany || j.Spawned == 0 && tooFew) { // tasks that failed before the job counted its inputs have no record
+	hasAllRecords := j.Spawned == 0 // tasks that failed before the job counted its inputs have none
+	if j.counted() && (tooMany || (hasAllRecords && tooFew)) {
 		return fmt.Errorf("job %s: %d tasks and %d folds are noted as failed, counted %d and %d", j.ID, failed, folds, j.Failed, j.FoldFailed)
 	}
 	if j.counted() && j.Round == 0 && j.Done > j.Inputs { // in these tests, tasks of a retry can have more inputs than the replaced task
