@@ -103,7 +103,7 @@ var intendedDifferences = []intendedDifference{
 			}
 			isMessage := strings.Contains(now.Origin(), "/r") || messageOfLoop.MatchString(d.name) // a retry removes its origin
 			hasLentRetries := isMessage && before.Retries == 0
-			mayBeResumed := IsOfStep(now) && d.newest.tookEffect["resumption"]
+			mayBeResumed := IsOfStep(now) && d.seen.resumed
 			hasLentBackoff := mayBeResumed && backoffOf(before) == 0 && backoffOf(now) > 0
 			return now.Retries > 0 && (hasLentRetries || (hasLentBackoff && now.Retries == before.Retries))
 		}},

@@ -14,6 +14,7 @@ type sightings struct {
 	delayed  map[string]bool   // stable IDs of the subtasks with a dependency, and of tasks that have ended without success
 	parts    map[string]bool   // fold tasks that a report has divided, and their parts
 	borrowed map[string]bool   // IDs that a finished task outside the job j has had
+	resumed  bool              // a step or loop was resumed
 }
 
 func newSightings() *sightings {
@@ -24,6 +25,9 @@ func newSightings() *sightings {
 func (s *sightings) follow(h *history, e *event) {
 	if c, isReport := e.command.(*Complete); isReport && e.result.Code == OK {
 		s.followReport(h, c)
+	}
+	if c, opens := e.command.(*OpenStep); opens && c.Resume && e.result.Code == OK {
+		s.resumed = true
 	}
 	for _, x := range e.effects {
 		if x.Kind != TaskEnded {
