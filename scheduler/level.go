@@ -7,8 +7,8 @@ import "farm/internal/wire"
 // level that introduces them, and the leader raises the level only when every member supports
 // the new one.
 //
-// Levels 1 to 9 are released, and therefore closed: never add, change or remove one of their rules,
-// commands or records. New ones start at level 10, which stays open until a release has it.
+// Levels 1 to 10 are released, and therefore closed: never add, change or remove one of their rules,
+// commands or records. New ones start at level 11, which stays open until a release has it.
 //
 // To change a rule of Step, add a constant with the open level to the end of this list, and write
 // the new rule beside the old one:
@@ -22,7 +22,7 @@ const (
 	// FirstLevel is the level of a new state. It has all rules of release 0.1.
 	FirstLevel = 1
 	// NewestLevel is the highest level that this build supports. No release has it yet.
-	NewestLevel = 10
+	NewestLevel = 11
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
 	// that are not folded yet do not expire.

@@ -29,18 +29,19 @@ type Release struct {
 
 // The releases, by their feature levels.
 var (
-	Level1 = Release{Version: "0.1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
-	Level2 = Release{Version: "0.2", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
-	Level3 = Release{Version: "0.3", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
-	Level4 = Release{Version: "0.4", Level: 4, commit: "c3fa948a1d18ce3e9a30c974a05f6de11af8d1ec"}
-	Level5 = Release{Version: "0.5", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
-	Level6 = Release{Version: "0.6", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
-	Level7 = Release{Version: "0.7", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
-	Level8 = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
-	Level9 = Release{Version: "0.9", Level: 9, commit: "baa8fd585ded8868fe796fa333f350f14f7d4c9a"}
+	Level1  = Release{Version: "0.1", Level: 1, commit: "bd744d18485f734dc3422f9d63f7d9900b36dd97"}
+	Level2  = Release{Version: "0.2", Level: 2, commit: "6eb0433345be81e1756877a9dbf2abab9c1d4ac2"}
+	Level3  = Release{Version: "0.3", Level: 3, commit: "0959399de3553cbe077c7ed2dc69dbd4dd5c54c6"}
+	Level4  = Release{Version: "0.4", Level: 4, commit: "c3fa948a1d18ce3e9a30c974a05f6de11af8d1ec"}
+	Level5  = Release{Version: "0.5", Level: 5, commit: "0556f48c7b52d2064e74a72feebe31bb18610e7b"}
+	Level6  = Release{Version: "0.6", Level: 6, commit: "b9ecfdb1c4868e7ade46c717390275aaa29f5651"}
+	Level7  = Release{Version: "0.7", Level: 7, commit: "95a667721ee739bbb140e619f4a237d75ecba0be"}
+	Level8  = Release{Version: "0.8", Level: 8, commit: "5f92a182fa7a602f095989d71c586e29228e9a4b"}
+	Level9  = Release{Version: "0.9", Level: 9, commit: "baa8fd585ded8868fe796fa333f350f14f7d4c9a"}
+	Level10 = Release{Version: "0.10", Level: 10, commit: "a0ee9f978c29ec1809652b92dd9a9163b1402d18"}
 
 	// All lists the releases, the oldest first.
-	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9}
+	All = []Release{Level1, Level2, Level3, Level4, Level5, Level6, Level7, Level8, Level9, Level10}
 	// Last is the newest release. A test of rules that wait for an upgrade names the release that lacks
 	// them instead, because Last can have the level of this version.
 	Last = All[len(All)-1]
