@@ -131,7 +131,7 @@ func storesText(fn *ast.FuncDecl) (stores bool) {
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			call, ok := n.Fun.(*ast.SelectorExpr)
-			stores = stores || (ok && slices.Contains([]string{"addCause", "addFailure", "fail", "endAttempt", "audit"}, call.Sel.Name))
+			stores = stores || (ok && slices.Contains([]string{"addCause", "addFailure", "fail", "endAttempt", "carryOutVerdict", "audit"}, call.Sel.Name))
 		case *ast.AssignStmt:
 			for _, x := range n.Lhs {
 				field, ok := x.(*ast.SelectorExpr)

@@ -43,30 +43,11 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 
 // applyReport applies the report of a current attempt. n is the namespace in which it has run, or nil.
 func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Result {
-	r := s.completeAllowed(c, n)
-	cause, parts := r.Detail, c.Parts
-	var children []*Submit
-	var rerun bool
-	var rerunBy string
-	if r.Code == OK {
-		r = s.stretchesAllow(t, c)
-		if r.Code == OK {
-			rerun, rerunBy, r = s.checkSharing(t, c)
-		}
-		if r.Code == OK && c.Status == Success && !rerun {
-			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
-		}
-		if r.Code == OK {
-			children, r = s.outputsAllowed(t, c, rerun)
-		}
-		if r.Code != OK {
-			cause = r.Code.String() + kindMark + r.Detail
-		}
+	v := s.judgeReport(t, c, n)
+	if v.checked.Code == Missing {
+		return v.checked // the attempt stays current, and the worker reports it again
 	}
-	if r.Code == Missing {
-		return r // the attempt stays current, and the worker reports it again
-	}
-	if r, isDealtWith := s.applyToStretch(t, c, r); isDealtWith {
+	if r, isDealtWith := s.applyToStretch(t, c, v.checked); isDealtWith {
 		return r
 	}
 	s.revokeLoser(t, c)
@@ -78,39 +59,41 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		}
 		s.yield(t, c.Yield)
 	}
-	if r.Code != OK {
-		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
-	}
-	rerun = rerun && r.Code == OK
+	s.carryOutVerdict(t, n, v)
+	return Result{Code: OK, Order: t.Order}
+}
+
+// carryOutVerdict ends a running attempt. n is the namespace in which it has run, or nil.
+func (s *State) carryOutVerdict(t *TaskRecord, n *NamespaceRecord, v verdict) {
+	c := v.report
 	s.workers.measureReport(t, c.Status, s.weightOf(t, c.Duration))
-	if c.Status == Success && !rerun && !t.mustKeepOrder() {
-		if wait := s.waitOfReport(t, c, children); wait != nil {
+	if v.succeeds() && !t.mustKeepOrder() {
+		if wait := s.waitOfReport(t, c, v.children); wait != nil {
 			s.emit(s.acceptance(t))
 			s.awaitMemory(t, wait)
-			return Result{Code: OK, Order: t.Order}
+			return
 		}
 	}
-	if !rerun {
+	if !v.rerun {
 		c = s.followReport(t, c)
 	}
-	if c.Status == Success && !rerun {
+	if v.succeeds() {
 		s.guardFold(t, c)
+		if n != nil {
+			s.keepChanges(n, t, c)
+		}
 	}
-	if n != nil && c.Status == Success && !rerun {
-		s.keepChanges(n, t, c)
-	}
-	s.emit(s.acceptance(t))
+	s.emit(s.acceptance(t)) // after the changes, because it names the new version
 	switch {
-	case s.divides(t, c.Status, parts):
-		s.divide(t, c, parts)
-	case s.dividesFold(t, c.Status, parts):
-		s.divideFold(t, c, parts)
-	case rerun:
-		s.rerun(t, c, rerunBy)
+	case s.divides(t, c.Status, v.parts):
+		s.divide(t, c, v.parts)
+	case s.dividesFold(t, c.Status, v.parts):
+		s.divideFold(t, c, v.parts)
+	case v.rerun:
+		s.rerun(t, c, v.rerunBy)
 	default:
-		s.endAttempt(t, c, children)
+		s.endAttempt(t, c, v.children)
 	}
-	return Result{Code: OK, Order: t.Order}
 }
 
 // acceptance returns the effect that answers the report of a running task, with the version that its namespace has now.
@@ -120,27 +103,6 @@ func (s *State) acceptance(t *TaskRecord) Effect {
 		e.Version = n.Version
 	}
 	return e
-}
-
-// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and returns these tasks.
-func (s *State) outputsAllowed(t *TaskRecord, c *Complete, rerun bool) (children []*Submit, r Result) {
-	succeeds := c.Status == Success && !rerun
-	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
-		return nil, Result{Code: OK}
-	}
-	if succeeds && s.FoldIsGivenUp(t) {
-		return nil, refuse(Limit, "the fold has failed for its first %d results, so it takes no others; a retry of the job tries each result", MaxVainFolds)
-	}
-	r = s.blobs.outputFilesAllowed(t, c.Files, s.Level)
-	if r.Code != OK || !succeeds {
-		return nil, r
-	}
-	submits, r := s.tiedSubmits(t, c)
-	if r.Code != OK {
-		return nil, r
-	}
-	children, r = s.submitsAllowed(t, submits)
-	return children, firstRefusal(r, s.memoryForOrdered(t, c, children))
 }
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
@@ -212,44 +174,6 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.finish(t, Failed, c.Outcome)
 		}
 	}
-}
-
-// completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
-// fails for this reason.
-func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
-	switch {
-	case !c.Status.known(s.Level):
-		return refuse(Invalid, "the worker reported an unknown status")
-	case c.Status == Elsewhere && s.tasks[c.Task].Options.folder() == "":
-		return refuse(Invalid, "the worker reported a missing folder, but the task needs none")
-	case c.Status == Snoozed && n != nil:
-		return refuse(Invalid, "a task in a namespace cannot be put off")
-	case c.Status == Snoozed && (c.Wait < 0 || c.Wait > maxDelay || !c.Delta.Empty() || len(c.Submits) > 0):
-		return refuse(Invalid, "a task can be put off for 0 to %d seconds", maxDelay/second)
-	case len(c.Outcome) > MaxOutcome:
-		c.Outcome = nil
-		return refuse(Limit, "the outcome is over the limit of %d bytes", MaxOutcome)
-	}
-	if r := s.blobs.largeResultAllowed(c.LargeResult, s.Level); r.Code != OK {
-		return r
-	}
-	switch {
-	case c.Status != Success:
-		return Result{Code: OK}
-	case c.Removes:
-		return s.ownRemovalAllowed(c, n)
-	case n == nil && !c.Delta.Empty():
-		return refuse(Invalid, "a private task reported a change of a namespace")
-	case n == nil:
-		return Result{Code: OK}
-	}
-	if r := c.Delta.check(maxDeltaAt(s.Level), s.Level); r.Code != OK {
-		return r
-	}
-	if r := s.namespaces.changeFits(n, &c.Delta); r.Code != OK {
-		return r
-	}
-	return s.blobs.chunks.deltaExists(&c.Delta)
 }
 
 // snooze queues a running private task again after a wait in nanoseconds.
