@@ -106,24 +106,24 @@ func (s *State) PermitsSubtask(t *TaskRecord, worker string, namespaces ...strin
 }
 
 // confinementBelow returns the confinement of the subtasks in the report that the actor has sent.
-func (s *State) confinementBelow(parent *TaskRecord) *confinement {
-	if s.Level < confinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
+func (a *accessControl) confinementBelow(parent *TaskRecord, level uint64) *confinement {
+	if level < confinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
 		return nil
 	}
-	return parent.Options.confinement().with(s.Token(s.access.actor))
+	return parent.Options.confinement().with(a.token(a.actor))
 }
 
 // widenConfinement gives a retried task the patterns of the newest tokens that extend its confiners.
-func (s *State) widenConfinement(t *TaskRecord) {
+func (a *accessControl) widenConfinement(t *TaskRecord, now int64) {
 	k := t.Options.confinement()
 	if k == nil {
 		return
 	}
 	tokens := slices.Clone(k.tokens)
 	for i, x := range k.tokens {
-		extensions := s.access.tokens.where(func(y *Token) bool { return x.isExtendedBy(y) && !y.Expired(s.Clock) })
+		extensions := a.tokens.where(func(y *Token) bool { return x.isExtendedBy(y) && !y.Expired(now) })
 		if len(extensions) > 0 {
-			tokens[i].namespaces = slices.MaxFunc(extensions, func(a, b *Token) int { return cmp.Compare(a.Created, b.Created) }).Namespaces
+			tokens[i].namespaces = slices.MaxFunc(extensions, func(y, z *Token) int { return cmp.Compare(y.Created, z.Created) }).Namespaces
 		}
 	}
 	t.Options.confined = &confinement{tokens}
@@ -160,7 +160,7 @@ func (s *State) staysConfined(parent *TaskRecord, c *Submit) Result {
 		return Result{Code: OK}
 	}
 	names := append(c.Options.ImportNames(), c.Namespace)
-	if j := s.jobs[c.Job]; j != nil && c.Job != parent.Job {
+	if j := s.jobs.open[c.Job]; j != nil && c.Job != parent.Job {
 		names = append(names, j.Fold)
 	}
 	for _, id := range c.Options.After[:min(len(c.Options.After), MaxAfter)] { // submitAllowed refuses more

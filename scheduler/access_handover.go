@@ -183,7 +183,7 @@ func (s *State) couldContinue(heir *Token, w *lastingWork) Result {
 // couldSubmit checks the allowances and the patterns of a token against a task. A deployed call needs no allowance.
 func (s *State) couldSubmit(t *Token, kind Kind, namespace string, o *TaskOptions) Result {
 	r := Result{Code: OK}
-	if !s.runsNoOwnCode(namespace, "", o) {
+	if !s.deployments.runsNoOwnCode(namespace, "", o, s.Level) {
 		r = s.access.mayStartKind(t, o, s.Level)
 	}
 	if r.Code != OK || t.Unrestricted() {
@@ -227,18 +227,18 @@ func (l *tokenList) forgetRevokedHeirs(busy map[string]bool) {
 
 // giveSchedule makes a token the owner of a schedule.
 func (s *State) giveSchedule(x *Schedule, token string) {
-	x.Task = s.handedTask(x, token)
+	x.Task = s.access.handedTask(x, token, s.Level)
 	x.By, x.Problem = token, ""
 	s.schedules.put(x)
 }
 
 // takesOverSchedule reports whether the actor, which has repeated the client call for a schedule, becomes its token.
-func (s *State) takesOverSchedule(x *Schedule) bool {
-	actor := s.Token(s.access.actor)
-	if s.Level < InheritedWork || actor == nil || x.By == "" {
+func (a *accessControl) takesOverSchedule(x *Schedule, at moment) bool {
+	actor := a.token(a.actor)
+	if at.level < InheritedWork || actor == nil || x.By == "" {
 		return false
 	}
-	owner, r := s.ValidToken(x.By)
+	owner, r := a.validToken(x.By, at.now)
 	return r.Code != OK || actor.replaces(owner)
 }
 
@@ -258,17 +258,17 @@ func (g *Grant) sameRights(o *Grant) bool {
 }
 
 // orphaned reports whether the token of a task was revoked, and has no heir.
-func (s *State) orphaned(t *TaskRecord) bool {
-	if s.Level < InheritedWork || t.By == "" {
+func (a *accessControl) orphaned(t *TaskRecord, at moment) bool {
+	if at.level < InheritedWork || t.By == "" {
 		return false
 	}
-	_, r := s.access.tokenOfWork(t.By, s.Clock, s.Level)
+	_, r := a.tokenOfWork(t.By, at.now, at.level)
 	return r.Code != OK
 }
 
 // mayRunAgain checks that a token with patterns can retry a task: its own, or one that it has inherited or can adopt.
 func (s *State) mayRunAgain(t *Token, x *TaskRecord) Result {
-	if !t.inherits(x.By) && !s.orphaned(x) {
+	if !t.inherits(x.By) && !s.access.orphaned(x, s.moment()) {
 		return t.owns("task", x.ID, x.By)
 	}
 	r := firstRefusal(t.CoversTask(x), t.coversWork(x.Kind, x.Namespace, x.Options))
@@ -281,7 +281,7 @@ func (s *State) mayRunAgain(t *Token, x *TaskRecord) Result {
 // adoptIfOrphaned gives a task that the actor retries to that token, if the task's own token was revoked. The task
 // that begins a fold stays with its job, which recognises it by their common token.
 func (s *State) adoptIfOrphaned(t *TaskRecord) {
-	if s.access.actor == "" || !s.orphaned(t) {
+	if s.access.actor == "" || !s.access.orphaned(t, s.moment()) {
 		return
 	}
 	if job, ok := strings.CutSuffix(t.ID, names.BeginSuffix); ok && s.Job(job) != nil {

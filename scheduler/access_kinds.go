@@ -60,7 +60,7 @@ func (t *Token) mayStart(k *kinds.Kind) Result {
 // task is not enough, because others have written the report. A program can submit itself, with the grants
 // that it has. A handler can submit what the token of its worker allows.
 func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
-	if c.Options == nil || c.Options.Work == "" || s.startsNoOwnCode(c) {
+	if c.Options == nil || c.Options.Work == "" || s.deployments.startsNoOwnCode(c, s.Level) {
 		return Result{Code: OK}
 	}
 	switch k, parent := c.Options.workKind(), t.Options.workKind(); {
@@ -75,7 +75,7 @@ func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
 	case parent != k || !k.Has(kinds.Executables):
 		return refuse(Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
 	}
-	if own, asked := s.AttachmentsOf(t), c.attachmentsIn(s.jobs[c.Job]); own == nil || asked == nil ||
+	if own, asked := s.AttachmentsOf(t), c.attachmentsIn(s.jobs.open[c.Job]); own == nil || asked == nil ||
 		!sameAttachments(&Attachments{Program: own.Program}, &Attachments{Program: asked.Program}) {
 		return refuse(Denied, "a program can submit only its own functions")
 	}

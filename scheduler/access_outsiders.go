@@ -46,17 +46,17 @@ func (t *TaskRecord) Requester() string {
 }
 
 // isOutsider reports whether the current command comes from a token other than owner, and whether the level records that.
-func (s *State) isOutsider(owner string) bool {
-	return s.Level >= NotedOutsiders && s.access.actor != "" && s.access.actor != owner
+func (a *accessControl) isOutsider(owner string, level uint64) bool {
+	return level >= NotedOutsiders && a.actor != "" && a.actor != owner
 }
 
 // afterStart returns the parts of outsiders in some work of owner that the current command starts.
-func (s *State) afterStart(o *TaskOptions, owner string) outsiders {
+func (a *accessControl) afterStart(o *TaskOptions, owner string, level uint64) outsiders {
 	parts := o.outsiderParts()
 	switch {
-	case !leadsToMachineCode(o), s.access.actor == "":
+	case !leadsToMachineCode(o), a.actor == "":
 		return parts
-	case s.isOutsider(owner):
+	case a.isOutsider(owner, level):
 		return parts | outsiderStarted
 	}
 	return parts &^ outsiderStarted
@@ -66,20 +66,20 @@ func (s *State) afterStart(o *TaskOptions, owner string) outsiders {
 func leadsToMachineCode(o *TaskOptions) bool { return o.workKind().Name != kinds.Cell }
 
 // recordStarter records who runs a task again.
-func (s *State) recordStarter(t *TaskRecord) {
+func (a *accessControl) recordStarter(t *TaskRecord, level uint64) {
 	if t.Options != nil {
-		t.Options.outsiders = s.afterStart(t.Options, t.By)
+		t.Options.outsiders = a.afterStart(t.Options, t.By, level)
 	}
 }
 
 // inheritOutsiders passes the parts of outsiders on to a new child. The bearer of a worker's token chooses what its
 // handlers submit.
-func (s *State) inheritOutsiders(child, parent *TaskRecord) {
+func (a *accessControl) inheritOutsiders(child, parent *TaskRecord, level uint64) {
 	if !leadsToMachineCode(child.Options) {
 		return
 	}
 	child.Options.outsiders |= parent.Options.outsiderParts()
-	if parent.Options.workKind().Name == kinds.Handler && s.isOutsider(parent.By) {
+	if parent.Options.workKind().Name == kinds.Handler && a.isOutsider(parent.By, level) {
 		child.Options.outsiders |= outsiderChose
 	}
 }
@@ -96,17 +96,17 @@ func (c *Submit) withOutsiders(parts outsiders) *Submit {
 }
 
 // startedTask returns the task of a schedule that the current command runs or resumes.
-func (s *State) startedTask(x *Schedule) *Submit {
-	return x.Task.withOutsiders(s.afterStart(x.Task.Options, x.By))
+func (a *accessControl) startedTask(x *Schedule, level uint64) *Submit {
+	return x.Task.withOutsiders(a.afterStart(x.Task.Options, x.By, level))
 }
 
 // handedTask returns the task of a schedule that the current command hands over to a token. A token that takes a
 // schedule itself accepts its work.
-func (s *State) handedTask(x *Schedule, token string) *Submit {
+func (a *accessControl) handedTask(x *Schedule, token string, level uint64) *Submit {
 	switch {
-	case s.access.actor == token:
+	case a.actor == token:
 		return x.Task.withOutsiders(0)
-	case s.isOutsider(token) && x.By != token:
+	case a.isOutsider(token, level) && x.By != token:
 		return x.Task.withOutsiders(outsiderChose)
 	}
 	return x.Task

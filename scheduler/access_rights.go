@@ -250,7 +250,7 @@ func (s *State) FeedsHandlerOf(t *Token, id string) bool {
 func (s *State) InputOf(t *TaskRecord, id string) *TaskRecord {
 	x := s.Task(id)
 	switch token := s.Token(s.access.tokens.ownerOf(t.By)); {
-	case x != nil && s.hasTakenFoldedID(x, t):
+	case x != nil && hasTakenFoldedID(x, t, s.Level):
 		return nil
 	case x == nil || t.By == "" || x.By == t.By || t.Job != "" && x.Job == t.Job:
 	case token != nil && token.CoversTask(x).Code != OK, token == nil && x.Submitted > t.Submitted:

@@ -265,7 +265,9 @@ func (a *accessControl) createToken(c *CreateToken, outdated []*Token, at moment
 }
 
 // Token returns the token with an ID, even if it has expired, or nil.
-func (s *State) Token(id string) *Token { return s.access.tokens.byID[id] }
+func (s *State) Token(id string) *Token { return s.access.token(id) }
+
+func (a *accessControl) token(id string) *Token { return a.tokens.byID[id] }
 
 func (a *accessControl) removeToken(c *RemoveToken, at moment) Result {
 	t := a.tokens.byID[c.ID]

@@ -95,7 +95,7 @@ func (s *State) Advance(now int64) {
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
-	s.recountChanged()
+	s.memory.recountChanged(s.rec, s.Level)
 	if s.pause.removing {
 		s.reviewRemovals()
 	}
@@ -304,7 +304,7 @@ func (s *State) Step(c Command) Result {
 	case *SetFull:
 		r = s.setFull(c)
 	case *SetMemory:
-		r = s.setMemory(c)
+		r = s.memory.setMemory(c, s.rec, s.Level)
 	case *ConfirmBackup:
 		r = s.confirmBackup(c)
 	case *EndPause:
@@ -324,7 +324,7 @@ func (s *State) Step(c Command) Result {
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
-	s.recountChanged()
+	s.memory.recountChanged(s.rec, s.Level)
 	isAccepted := r.Code == OK || r.Code == Duplicate
 	if s.pause.on && isAccepted && row.duringPause(s, c) == removesInPause {
 		s.reviewRemovals()

@@ -144,8 +144,8 @@ func (c *Submit) attachmentsIn(j *Job) *Attachments {
 // inherits the attachments of parent that its job lacks too. A program for only one architecture needs that one.
 // A call of a deployed method has no program. parent can be nil.
 func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
-	if s.deploymentFor(c) != nil {
-		return s.withoutCode(c)
+	if s.deployments.deploymentFor(c) != nil {
+		return s.deployments.withoutCode(c)
 	}
 	if c.Options == nil || c.Options.Work == "" || !c.Options.workKind().Has(kinds.Executables) {
 		return c
@@ -159,7 +159,7 @@ func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
 		}
 		o.Attached = o.Attached.inherit(from, o.workKind())
 	}
-	if a := x.attachmentsIn(s.jobs[c.Job]); a != nil && len(a.Program) == 1 {
+	if a := x.attachmentsIn(s.jobs.open[c.Job]); a != nil && len(a.Program) == 1 {
 		need := kinds.ArchCapability(a.Program[0].Arch)
 		if i, found := slices.BinarySearch(o.Needs, need); !found {
 			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)

@@ -336,7 +336,7 @@ func checkParts(s *State) error {
 		}
 		return true
 	})
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		if t.Kind == PatchChunks {
 			eachManifest(t.Body, add)
 		}

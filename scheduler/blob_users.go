@@ -75,14 +75,14 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 	}
 	t := s.Task(name)
 	if t.Job != "" {
-		return "job " + t.Job, s.valuesOfTask(t)
+		return "job " + t.Job, t.keptValues(&s.checkpoints)
 	}
-	return "task " + name, s.valuesOfTask(t)
+	return "task " + name, t.keptValues(&s.checkpoints)
 }
 
-// valuesOfTask returns the values in chunks that a task keeps. Some can be nil.
-func (s *State) valuesOfTask(t *TaskRecord) []*chunk.Manifest {
-	values := append(s.FilesOfCheckpoints(t.ID), t.LargeResult, t.OutputFiles())
+// keptValues returns the values in chunks that a task keeps. Some can be nil.
+func (t *TaskRecord) keptValues(checkpoints *checkpointList) []*chunk.Manifest {
+	values := append(checkpoints.filesOf(t.ID), t.LargeResult, t.OutputFiles())
 	if t.holds() {
 		values = append(values, t.Options.Attached.Manifests()...)
 	}

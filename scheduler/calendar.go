@@ -87,7 +87,7 @@ func (s *State) redateMore() {
 func (s *State) redate(t *TaskRecord) {
 	hasDates := t.awaitsDate(s.due()) || t.hasDateDeadline()
 	if hasDates && s.pending.redating.contains(t) {
-		s.spend(redating, t)
+		s.entry.spend(redating, t)
 		s.moveDates(t, s.pending.redating.by)
 	}
 }
@@ -127,4 +127,7 @@ func (s *State) moveDates(t *TaskRecord, by int64) {
 
 // logTime converts a calendar time that a client gave. The result is at least 1, because 0
 // means that there is no time.
-func (s *State) logTime(date int64) int64 { return max(date-s.Shift, 1) }
+func (at moment) logTime(date int64) int64 { return max(date-at.shift(), 1) }
+
+// shift returns the nanoseconds from log time to calendar time.
+func (at moment) shift() int64 { return at.today - at.now }

@@ -90,7 +90,9 @@ func readSaveCheckpoint(r *wire.Reader, t byte) *SaveCheckpoint {
 }
 
 // HasCheckpoint reports whether a task has a checkpoint.
-func (s *State) HasCheckpoint(task string) bool { return len(s.checkpoints.byTask[task]) > 0 }
+func (s *State) HasCheckpoint(task string) bool { return s.checkpoints.has(task) }
+
+func (l *checkpointList) has(task string) bool { return len(l.byTask[task]) > 0 }
 
 // CheckpointsOf returns the size of all checkpoints of a task in bytes, and the log time of the newest one.
 // Both are 0 if it has none.
@@ -121,7 +123,11 @@ func (s *State) FilesOfCheckpoint(task string, input uint32) *chunk.Manifest {
 
 // FilesOfCheckpoints returns the bundles in all checkpoints of a task.
 func (s *State) FilesOfCheckpoints(task string) (list []*chunk.Manifest) {
-	for _, x := range s.checkpoints.byTask[task] {
+	return s.checkpoints.filesOf(task)
+}
+
+func (l *checkpointList) filesOf(task string) (list []*chunk.Manifest) {
+	for _, x := range l.byTask[task] {
 		if x.files != nil {
 			list = append(list, x.files)
 		}
@@ -131,7 +137,7 @@ func (s *State) FilesOfCheckpoints(task string) (list []*chunk.Manifest) {
 
 // checkpointBasis checks that an attempt may use checkpoints, and returns its basis.
 func (s *State) checkpointBasis(a *CheckpointAccess) (basis chunk.Hash, r Result) {
-	t := s.tasks[a.Task]
+	t := s.tasks.byID[a.Task]
 	switch {
 	case s.Level < Checkpoints:
 		return basis, refuse(Invalid, "checkpoints need feature level %d", Checkpoints)
@@ -142,7 +148,7 @@ func (s *State) checkpointBasis(a *CheckpointAccess) (basis chunk.Hash, r Result
 	}
 	b := wire.AppendBytes(nil, a.Basis)
 	switch n := s.namespaces.get(t.Home()); {
-	case t.InAdvance() && s.follows(t):
+	case t.InAdvance() && s.namespaces.follows(t):
 		return basis, refuse(Conflict, "earlier transactions with the namespaces of task %s have not ended", a.Task)
 	case t.InAdvance() && !t.continuesSeries(a.BaseVersion):
 		return basis, refuse(Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", a.Attempt, a.Task)
@@ -189,7 +195,7 @@ func (s *State) CheckpointAllowed(c *SaveCheckpoint, now int64) Result {
 		return refuse(Limit, "the checkpoints in the farm would have %d bytes, and the limit is %d: %s", others+size, MaxTotalCheckpointBytes, remedy)
 	case c.Files != nil && s.Level < CheckpointFiles:
 		return refuse(Invalid, "a checkpoint with files needs feature level %d", CheckpointFiles)
-	case c.Files != nil && !s.tasks[c.Task].Options.workKind().Has(kinds.KeptFiles):
+	case c.Files != nil && !s.tasks.byID[c.Task].Options.workKind().Has(kinds.KeptFiles):
 		return refuse(Invalid, "a task of this kind cannot save files")
 	}
 	return s.blobs.files.admit(c.Files, MaxAttachedBytes, "the files of the checkpoint", &newFiles{})
@@ -209,7 +215,7 @@ func (s *State) saveCheckpoint(c *SaveCheckpoint) Result {
 	}
 	x := &checkpoint{task: c.Task, input: c.Input, lastSave: now, saved: s.Clock, size: uint64(len(c.Data)), files: c.Files}
 	x.basis, _ = s.checkpointBasis(&c.CheckpointAccess)
-	if other := s.tasks[c.Task].otherAttempt(c.Attempt); other != nil {
+	if other := s.tasks.byID[c.Task].otherAttempt(c.Attempt); other != nil {
 		x.rival, _ = old.lastSaveOf(other.Attempt)
 		x.lead = old.leadOver(other.Attempt) + 1
 	}

@@ -227,8 +227,10 @@ func (s *State) Versions(pattern string) []*Deployment {
 }
 
 // DeploymentOf returns the present version for a namespace, or nil.
-func (s *State) DeploymentOf(namespace string) *Deployment {
-	for _, d := range s.deployments.present {
+func (s *State) DeploymentOf(namespace string) *Deployment { return s.deployments.of(namespace) }
+
+func (l *deploymentList) of(namespace string) *Deployment {
+	for _, d := range l.present {
 		if strings.HasPrefix(namespace, d.head) && matches(d.Pattern, namespace) { // each call asks several times, and the head is quicker
 			return d
 		}
@@ -239,7 +241,7 @@ func (s *State) DeploymentOf(namespace string) *Deployment {
 // deploymentAllowed checks the needs and the files of a new version.
 func (s *State) deploymentAllowed(d *Deployment) Result {
 	options := &TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
-	if r := firstRefusal(options.allowed(s.horizon()), s.access.kindAllowed(options, s.Level)); r.Code != OK {
+	if r := firstRefusal(options.allowed(s.moment().horizon()), s.access.kindAllowed(options, s.Level)); r.Code != OK {
 		return r
 	}
 	if r := s.queues.requirementsAllowed(options, s.Level); r.Code != OK {
@@ -315,10 +317,10 @@ func (d *Deployment) excludes(method string) bool {
 	return d.Type != "" && kinds.ReceiverOf(method) != d.Type
 }
 
-func (s *State) removeVersions(versions []*Deployment) {
+func (l *deploymentList) removeVersions(versions []*Deployment, blobs *blobStore, now int64) {
 	for _, d := range versions {
-		s.rec.Delete(d.key())
-		s.blobs.release(d.Attached, s.Clock)
+		l.rec.Delete(d.key())
+		blobs.release(d.Attached, now)
 	}
 }
 
@@ -326,14 +328,14 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 	if _, found := s.deployments.position(c.Pattern); !found {
 		return refuse(NotFound, "there is no deployment %.200s", c.Pattern)
 	}
-	calls := s.callsIn(c.Pattern)
+	calls := s.live.callsIn(c.Pattern)
 	if n := s.findCaller(c.Pattern, calls, func(string) bool { return true }); n.caller != "" && !c.Force {
 		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
 	}
 	if left := s.cancelCalls(pendingEvent{name: c.Pattern}, calls); len(left) > 0 {
 		s.switchCalls(left, nil) // as Load would find them
 	}
-	s.removeVersions(s.Versions(c.Pattern))
+	s.deployments.removeVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
 	s.deployments.remove(c.Pattern)
 	s.dropAverages()
 	return Result{Code: OK}

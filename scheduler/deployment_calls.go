@@ -31,11 +31,11 @@ func (t *TaskRecord) callsMethod() bool { return callsMethod(t.Namespace, t.Job,
 func (o *TaskOptions) hasProgram() bool { return o.attached().parts()&kinds.Executables != 0 }
 
 // deploymentFor returns the version that runs a submission, or nil.
-func (s *State) deploymentFor(c *Submit) *Deployment {
+func (l *deploymentList) deploymentFor(c *Submit) *Deployment {
 	if !c.callsMethod() {
 		return nil
 	}
-	return s.DeploymentOf(c.Namespace)
+	return l.of(c.Namespace)
 }
 
 // Deployment returns the version that runs a live task, or nil.
@@ -55,10 +55,10 @@ func (s *State) beginCall(t *TaskRecord) {
 }
 
 // endCall is the opposite of beginCall.
-func (s *State) endCall(t *TaskRecord) {
+func (l messageList) endCall(t *TaskRecord) {
 	if t.callsMethod() {
 		t.Options.deployment = nil
-		s.messages.remove(t)
+		l.remove(t)
 	}
 }
 
@@ -87,8 +87,8 @@ func (t *TaskRecord) Needs() []string {
 }
 
 // ownCodeAllowed checks that a submission brings no other code, files or grants than the deployment of its namespace.
-func (s *State) ownCodeAllowed(c *Submit) Result {
-	d := s.deploymentFor(c)
+func (l *deploymentList) ownCodeAllowed(c *Submit) Result {
+	d := l.deploymentFor(c)
 	if d == nil {
 		return Result{Code: OK}
 	}
@@ -129,8 +129,8 @@ func isSameProgram(a, b []Executable) (common bool) {
 }
 
 // withoutCode returns a submission without the program, the files and the grants that a deployment replaces.
-func (s *State) withoutCode(c *Submit) *Submit {
-	if s.deploymentFor(c) == nil {
+func (l *deploymentList) withoutCode(c *Submit) *Submit {
+	if l.deploymentFor(c) == nil {
 		return c
 	}
 	x, o := *c, *c.Options
@@ -149,9 +149,9 @@ func (a *Attachments) onlyInput() *Attachments {
 }
 
 // callAllowed checks that the call of a method has code to run. A message is refused here, while its sender can still fail.
-func (s *State) callAllowed(namespace string, o *TaskOptions, body []byte) Result {
-	d := s.DeploymentOf(namespace)
-	if d == nil && (o.hasProgram() || s.Level < Deployments) {
+func (l *deploymentList) callAllowed(namespace string, o *TaskOptions, body []byte, level uint64) Result {
+	d := l.of(namespace)
+	if d == nil && (o.hasProgram() || level < Deployments) {
 		return Result{Code: OK}
 	}
 	switch method := kinds.CallIn(body); {
@@ -164,16 +164,16 @@ func (s *State) callAllowed(namespace string, o *TaskOptions, body []byte) Resul
 }
 
 // runsNoOwnCode reports whether a task or submission is a call that only a deployment can run.
-func (s *State) runsNoOwnCode(namespace, job string, o *TaskOptions) bool {
-	if s.Level < Deployments || !callsMethod(namespace, job, o) {
+func (l *deploymentList) runsNoOwnCode(namespace, job string, o *TaskOptions, level uint64) bool {
+	if level < Deployments || !callsMethod(namespace, job, o) {
 		return false
 	}
-	return !o.hasProgram() || s.DeploymentOf(namespace) != nil
+	return !o.hasProgram() || l.of(namespace) != nil
 }
 
 // startsNoOwnCode is runsNoOwnCode for a submission.
-func (s *State) startsNoOwnCode(c *Submit) bool {
-	return s.runsNoOwnCode(c.Namespace, c.Job, c.Options)
+func (l *deploymentList) startsNoOwnCode(c *Submit, level uint64) bool {
+	return l.runsNoOwnCode(c.Namespace, c.Job, c.Options, level)
 }
 
 // subtaskToken returns the token whose rights the subtasks of a live task have.
@@ -190,7 +190,7 @@ func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
 	if r.Code == OK || d == nil {
 		return r
 	}
-	receiver := s.deploymentFor(c)
+	receiver := s.deployments.deploymentFor(c)
 	staysInService := d == receiver || d.switchesWith(receiver)
 	if _, lasts := s.access.tokenOfWork(d.By, s.Clock, s.Level); lasts.Code != OK && staysInService {
 		r = s.coversSubmit(receiver.remainingRights(), c)
@@ -207,8 +207,8 @@ func (d *Deployment) remainingRights() *Token {
 }
 
 // callsIn returns the live calls in the namespaces of a pattern, by their Order.
-func (s *State) callsIn(pattern string) []*TaskRecord {
-	return s.live.where(func(t *TaskRecord) bool { return t.callsMethod() && matches(pattern, t.Namespace) })
+func (l *liveList) callsIn(pattern string) []*TaskRecord {
+	return l.where(func(t *TaskRecord) bool { return t.callsMethod() && matches(pattern, t.Namespace) })
 }
 
 // neededMethod is a method that some work needs. It is zero if there is no such work.
@@ -232,7 +232,7 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 		break
 	}
 	for _, t := range calls {
-		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.cancellationOf(t) == nil {
+		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.pending.cancellationOf(t) == nil {
 			return neededMethod{caller: "the waiting task " + t.ID, method: method}
 		}
 	}
@@ -270,7 +270,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		s.memory.backlogs.move(t)
 		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequirement
 		s.placement.SetPool(&t.placing, t.deployedPool())
-		s.updateRequirement(t)
+		t.updateRequirement(s.placement)
 		s.updateBars(t)
 		s.updateSide(t)
 	}

@@ -75,7 +75,7 @@ func (g *deployingTraffic) adapt(c Command) Command {
 	case *WorkerUp:
 		c.Has = slices.Concat([]string{"arch:amd64", "grant:network", "kind:program"}, g.selection("label:a=1"), []string{"label:b=1"})
 	case *Complete:
-		g.adaptReport(c, g.s.tasks[c.Task])
+		g.adaptReport(c, g.s.tasks.byID[c.Task])
 	}
 	return c
 }
@@ -100,7 +100,7 @@ func (g *deployingTraffic) check() error {
 		if t.Deployment() != d {
 			return fmt.Errorf("task %s has another version than its namespace", t.ID)
 		}
-		if d == nil && !t.Options.hasProgram() && s.cancellationOf(t) == nil {
+		if d == nil && !t.Options.hasProgram() && s.pending.cancellationOf(t) == nil {
 			return fmt.Errorf("task %s has no code", t.ID)
 		}
 		if began, known := g.began[t.seq]; t.State == Running && known && began != d {

@@ -104,7 +104,7 @@ func (s *State) stopAheadAfter(w *Worker, returned []AttemptRef) {
 	}
 	for _, a := range returned {
 		var o placement.Pool
-		if t := s.tasks[a.Task]; t != nil {
+		if t := s.tasks.byID[a.Task]; t != nil {
 			o = t.placing.Pool()
 		}
 		s.workers.stopAheadIn(w, o)

@@ -58,7 +58,7 @@ func (s *State) deploy(c *Deploy) Result {
 		if p.base != p.present().Version {
 			return refuse(Conflict, "deployment %s was changed meanwhile: deploy again", p.next.Pattern)
 		}
-		p.calls = s.callsIn(p.next.Pattern)
+		p.calls = s.live.callsIn(p.next.Pattern)
 		// Force cannot let such a call fail: the program still has its method, which would run on the fields of the other type.
 		if n := s.findExcluded(p); n.caller != "" {
 			return refuse(Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first%s",
@@ -192,7 +192,7 @@ func (s *State) switchPattern(p *patternSwitch) {
 	}
 	s.blobs.hold(next.Attached)
 	s.rec.Put(next.key(), next.record())
-	s.removeVersions(p.kept[:max(len(p.kept)+1-keptVersions, 0)])
+	s.deployments.removeVersions(p.kept[:max(len(p.kept)+1-keptVersions, 0)], &s.blobs, s.Clock)
 	s.switchCalls(p.calls, s.deployments.makePresent(*next))
 	s.access.auditDeployment(next, s.moment())
 }

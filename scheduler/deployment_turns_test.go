@@ -226,8 +226,8 @@ func TestSidesFollowFromTheRecords(t *testing.T) {
 			g.share()
 		}
 		playHistory(t, g.traffic, func() Command {
-			for id, x := range mustLoad(g.s.settled()).tasks {
-				if got, want := g.s.tasks[id].placing.Side(), x.placing.Side(); got != want {
+			for id, x := range mustLoad(g.s.settled()).tasks.byID {
+				if got, want := g.s.tasks.byID[id].placing.Side(), x.placing.Side(); got != want {
 					t.Fatalf("task %s has side %d, and %d after loading", id, got, want)
 				}
 			}

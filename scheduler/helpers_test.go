@@ -289,7 +289,7 @@ func (g *traffic) submit() Command {
 			c.Kind, c.Body = Fork, ForkBody(fmt.Sprint("n", g.rnd.IntN(3)))
 		}
 	}
-	if j := g.s.jobs[c.Job]; j != nil && j.Ordered && c.Kind == Run && !g.one(5) {
+	if j := g.s.jobs.open[c.Job]; j != nil && j.Ordered && c.Kind == Run && !g.one(5) {
 		if c.Options == nil {
 			c.Options = &TaskOptions{}
 		}
@@ -379,7 +379,7 @@ func (g *traffic) complete() Command {
 		}
 		c.Submits = append(c.Submits, child)
 	}
-	if j := g.s.jobs[t.Job]; j != nil && j.counted() && g.one(2) {
+	if j := g.s.jobs.open[t.Job]; j != nil && j.counted() && g.one(2) {
 		c.InputsDone = 1
 	}
 	if g.s.Level >= LargeResults && g.one(4) || g.one(60) {
@@ -556,7 +556,7 @@ func (g *traffic) replace() Command {
 
 func (g *traffic) job() Command {
 	id := fmt.Sprint("j", g.jobs)
-	j := g.s.jobs[id]
+	j := g.s.jobs.open[id]
 	switch {
 	case j == nil && g.s.Job(id) != nil && g.s.Level >= RemovedJobs && g.one(2):
 		return &RemoveJob{ID: id}

@@ -85,7 +85,7 @@ type Job struct {
 }
 
 func (s *State) addOpenJob(j *Job) {
-	s.jobs[j.ID] = j
+	s.jobs.open[j.ID] = j
 	s.memory.jobs += uint64(len(j.Body))
 }
 
@@ -312,13 +312,6 @@ func (j *Job) append(b []byte) []byte {
 	return b
 }
 
-func (s *State) touchJob(j *Job) {
-	if !j.dirty {
-		j.dirty = true
-		s.dirtyJobs = append(s.dirtyJobs, j)
-	}
-}
-
 func (s *State) openJob(c *OpenJob) Result {
 	if s.Job(c.ID) != nil {
 		return Result{Code: Duplicate}
@@ -330,8 +323,8 @@ func (s *State) openJob(c *OpenJob) Result {
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
 	case s.BeingRemoved(c.ID):
 		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
-	case len(s.jobs) >= MaxJobs:
-		return crowded("%d jobs are open, which is the limit", len(s.jobs))
+	case len(s.jobs.open) >= MaxJobs:
+		return crowded("%d jobs are open, which is the limit", len(s.jobs.open))
 	}
 	if r := s.jobWorkAllowed(c); r.Code != OK {
 		return r
@@ -340,16 +333,16 @@ func (s *State) openJob(c *OpenJob) Result {
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
 	s.addOpenJob(j)
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.awaitBegin(j)
 	return Result{Code: OK}
 }
 
 func (s *State) sealJob(c *SealJob) Result {
-	j := s.jobs[c.ID]
+	j := s.jobs.open[c.ID]
 	switch {
 	case j == nil && s.rec.Get("h/"+c.ID) != nil:
-		s.sealStopped(c)
+		s.jobs.sealStopped(c)
 		return Result{Code: Duplicate}
 	case j == nil:
 		return refuse(NotFound, "there is no job %s", c.ID)
@@ -363,13 +356,13 @@ func (s *State) sealJob(c *SealJob) Result {
 		return refuse(Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
 	j.Sealed = true
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.endJob(j)
 	return Result{Code: OK}
 }
 
 func (s *State) cancelJob(c *CancelJob) Result {
-	j := s.jobs[c.ID]
+	j := s.jobs.open[c.ID]
 	if j == nil {
 		if s.rec.Get("h/"+c.ID) != nil {
 			return Result{Code: Duplicate, Detail: "the job is finished"}
@@ -400,7 +393,7 @@ func (s *State) markCancelled(j *Job) {
 		}
 	}
 	j.Sealed, j.Cancelled, j.Resuming = true, true, false
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.stopFolding(j)
 }
 
@@ -409,7 +402,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 	if j == nil {
 		return // the job is already finished
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.countForStop(j, t)
 	if s.Level >= pacedJobs {
 		j.Pace.add(t)
@@ -444,7 +437,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		*j.cancelledCount(t)++
 	}
 	if j.counted() {
-		s.countInputs(j, t, owed)
+		s.unfinished.countInputs(j, t, owed)
 	}
 	if t.State != Succeeded && j.FirstError == "" {
 		j.FirstError = t.ID
@@ -486,9 +479,9 @@ func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 
 // createFoldTask creates the fold task for the results of t.
 func (s *State) createFoldTask(j *Job, t *TaskRecord) {
-	s.freeFoldID(t)
+	s.retention.freeFoldID(t, s.moment())
 	s.addTask(&TaskRecord{ID: foldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), facts: s.factsInJob(t)})
+		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), facts: factsInJob(t, s.Level)})
 }
 
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
@@ -504,7 +497,7 @@ func (s *State) endJob(j *Job) {
 	if !j.Sealed || j.Begin == BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
 		return
 	}
-	s.countLostResults(j)
+	s.unfinished.countLostResults(j, s.Level)
 	endFailures(s.rec, j)
 	s.health.forgetJob(s.workers.list, j.ID)
 	delete(s.folding, j.ID)
@@ -513,7 +506,7 @@ func (s *State) endJob(j *Job) {
 	}
 	j.endHold()
 	j.Finished = max(s.Clock, 1)
-	delete(s.jobs, j.ID)
+	delete(s.jobs.open, j.ID)
 	s.memory.jobs -= uint64(len(j.Body))
 	if j.stored {
 		s.rec.Delete("j/" + j.ID)

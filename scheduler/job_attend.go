@@ -49,7 +49,7 @@ func (s *State) attendJob(c *AttendJob) Result {
 		s.rec.Put("h/"+j.ID, j.append(nil))
 		return Result{Code: OK}
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	if changesLimit {
 		s.applyJobLimit(j)
 	}

@@ -22,8 +22,8 @@ const (
 )
 
 // beginTask returns the task that begins the fold of a job, or nil.
-func (s *State) beginTask(j *Job) *TaskRecord {
-	if t := s.Task(names.BeginID(j.ID)); t != nil && t.Namespace == j.Fold && t.Job == "" {
+func (l taskTable) beginTask(j *Job) *TaskRecord {
+	if t := l.find(names.BeginID(j.ID)); t != nil && t.Namespace == j.Fold && t.Job == "" {
 		return t
 	}
 	return nil
@@ -34,7 +34,7 @@ func (s *State) awaitBegin(j *Job) {
 	if s.Level < JobRules || j.Fold == "" {
 		return
 	}
-	if t := s.beginTask(j); t != nil {
+	if t := s.tasks.beginTask(j); t != nil {
 		s.followBegin(j, t)
 	}
 }
@@ -45,14 +45,14 @@ func (s *State) recordEndOfBegin(t *TaskRecord) {
 	if !ok {
 		return
 	}
-	if j := s.jobs[id]; j != nil && j.Begin == BeginLive {
+	if j := s.jobs.open[id]; j != nil && j.Begin == BeginLive {
 		s.followBegin(j, t)
 	}
 }
 
 // followBegin updates an open job for the state of the task that begins its fold.
 func (s *State) followBegin(j *Job, t *TaskRecord) {
-	s.touchJob(j)
+	s.jobs.touch(j)
 	switch t.State {
 	case Succeeded:
 		j.Begin = BeginDone
@@ -77,7 +77,7 @@ func (s *State) cancelBegin(j *Job) {
 	if j.Begin != BeginLive {
 		return
 	}
-	if t := s.beginTask(j); t.By == j.By {
+	if t := s.tasks.beginTask(j); t.By == j.By {
 		s.cancelTask(t)
 	}
 }
@@ -91,7 +91,7 @@ func (s *State) repeatBegin(j *Job) (t *TaskRecord, r Result) {
 	if !j.lacksBegin() {
 		return nil, Result{Code: OK}
 	}
-	t = s.beginTask(j)
+	t = s.tasks.beginTask(j)
 	if t == nil || t.By != j.By && t.State != Succeeded {
 		return nil, refuse(Conflict, "job %s no longer has the task that begins its fold: use another ID", j.ID)
 	}

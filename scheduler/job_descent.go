@@ -26,12 +26,12 @@ func jobInID(id string) string {
 }
 
 // markNamesake marks a new task if its ID names a job from which it does not come. parent can be nil.
-func (s *State) markNamesake(t, parent *TaskRecord) {
+func (t *TaskRecord) markNamesake(parent *TaskRecord, level uint64) {
 	job := jobInID(t.ID)
-	if s.Level < recordedDescent || job == "" || job == t.Job {
+	if level < recordedDescent || job == "" || job == t.Job {
 		return
 	}
-	comesFromJob := parent != nil && (parent.Job == job || parent.descendsFrom(job, s.Level))
+	comesFromJob := parent != nil && (parent.Job == job || parent.descendsFrom(job, level))
 	if !comesFromJob {
 		t.options().namesake = true
 	}

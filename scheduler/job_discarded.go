@@ -29,8 +29,8 @@ func (d DiscardedFiles) append(b []byte, mark byte) []byte {
 func readDiscarded(r *wire.Reader) DiscardedFiles { return DiscardedFiles{r.Uint(), r.Bool()} }
 
 // countDiscarded adds the files of a task that ends with results to its job.
-func (s *State) countDiscarded(t *TaskRecord, d DiscardedFiles) {
-	if d == (DiscardedFiles{}) || s.Level < AccountedFiles {
+func (l *jobTable) countDiscarded(t *TaskRecord, d DiscardedFiles, level uint64) {
+	if d == (DiscardedFiles{}) || level < AccountedFiles {
 		return
 	}
 	if f := t.Options.fingerprint(); f != nil {
@@ -38,9 +38,9 @@ func (s *State) countDiscarded(t *TaskRecord, d DiscardedFiles) {
 		own.Discarded = d
 		t.Options.Fingerprint = &own
 	}
-	if j := s.jobs[t.Job]; j != nil {
+	if j := l.open[t.Job]; j != nil {
 		j.Discarded.Count += min(d.Count, math.MaxInt64-j.Discarded.Count)
 		j.Discarded.More = j.Discarded.More || d.More
-		s.touchJob(j)
+		l.touch(j)
 	}
 }

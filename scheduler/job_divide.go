@@ -77,9 +77,9 @@ func (s *State) partsAllowed(t *TaskRecord, parts []Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > MaxParts || s.Level < DividedTasks:
 		return false
-	case s.jobs[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
+	case s.jobs.open[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false
-	case len(s.tasks)+len(parts) > maxLive(s.Level):
+	case len(s.tasks.byID)+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
@@ -106,16 +106,16 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 		return
 	}
 	s.checkpoints.remove(t.ID) // they would give the inputs an attempt more than a task of their own has
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	j.Total += uint64(len(parts) - 1)
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.requeue(t)
-	t.Priority = s.hurriedPriority(t)
+	t.Priority = t.hurriedPriority(s.Level)
 	s.setBody(t, parts[0].Body)
 	if t.span().Count > 0 {
 		t.Options.Span = parts[0].Span
 	}
-	s.setInputs(t, parts[0].Span.Count)
+	t.setInputs(parts[0].Span.Count, s.placement)
 	s.enqueue(t)
 	s.addParts(t, parts[1:], t.Priority)
 }
@@ -125,11 +125,11 @@ func (s *State) addParts(t *TaskRecord, parts []Part, priority int32) {
 	for _, p := range parts {
 		n := s.copyTask(t, p.ID, p.Body)
 		n.Priority = priority
-		s.inheritPlace(n, t, p.Span.First)
+		inheritPlace(n, t, p.Span.First, s.Level)
 		if t.span().Count > 0 {
 			n.Options.Span = p.Span
 		}
-		s.setInputs(n, p.Span.Count)
+		n.setInputs(p.Span.Count, s.placement)
 		s.addTask(n)
 	}
 }

@@ -55,18 +55,18 @@ func (x Handling) ListedFor(hasJob, hasState bool) bool {
 }
 
 // markReplaced records that a retry of its job has replaced a finished task.
-func (s *State) markReplaced(t *TaskRecord) {
-	if s.Level >= keptFailures && t.State == Failed && t.handling == Unhandled {
-		s.retention.setHandling(t, Replaced)
+func (r *retentionStore) markReplaced(t *TaskRecord, level uint64) {
+	if level >= keptFailures && t.State == Failed && t.handling == Unhandled {
+		r.setHandling(t, Replaced)
 	}
 }
 
 // jobKeeps reports whether the removal of a finished task must leave its record to its job.
-func (s *State) jobKeeps(t *TaskRecord) bool {
-	if s.Level < keptFailures || t.Job == "" || t.State == Succeeded {
+func (l *jobTable) jobKeeps(t *TaskRecord, level uint64) bool {
+	if level < keptFailures || t.Job == "" || t.State == Succeeded {
 		return false
 	}
-	j := s.Job(t.Job)
+	j := l.find(t.Job)
 	return j != nil && j.counted() && j.Created <= t.Submitted // a later job can have the same ID
 }
 

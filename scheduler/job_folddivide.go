@@ -22,7 +22,7 @@ func (s *State) FoldIsGivenUp(t *TaskRecord) bool {
 	if t.FoldOf == "" || s.Level < ResumedFolds {
 		return false
 	}
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= MaxVainFolds
 	isRetried := t.Failures == 0 && len(t.Earlier)+t.history.outcomes() > 0
 	return isBroken && !isRetried
@@ -35,7 +35,7 @@ func (s *State) dividesFold(t *TaskRecord, status Status, parts []Part) bool {
 		return false
 	case status != Failure && status != Permanent, t.Cancelling:
 		return false
-	case s.jobs[t.Job] == nil || parts[0].ID != t.ID || len(s.tasks)+len(parts) > maxLive(s.Level):
+	case s.jobs.open[t.Job] == nil || parts[0].ID != t.ID || len(s.tasks.byID)+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
@@ -67,20 +67,20 @@ func (s *State) divideFold(t *TaskRecord, c *Complete, parts []Part) {
 	s.blocked.dropCondition(t)
 	s.requeueWithSuccessors(t)
 	s.setBody(t, parts[0].Body)
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	behind := s.live.where(func(x *TaskRecord) bool {
 		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == Queued && !x.isDelayed()
 	})
 	j.Folds += uint64(len(parts) - 1)
-	s.touchJob(j)
+	s.jobs.touch(j)
 	for _, p := range parts[1:] {
 		n := s.copyTask(t, p.ID, p.Body)
-		s.inheritPlace(n, t, 0)
+		inheritPlace(n, t, 0, s.Level)
 		s.addTask(n)
 	}
 	for _, x := range behind {
 		s.dequeue(x)
-		s.inheritPlace(x, x, 0) // the new Order only moves it within its line
+		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its line
 		s.renew(x)
 		s.touch(x)
 		s.enqueue(x)

@@ -202,7 +202,7 @@ func (s *State) guardFold(t *TaskRecord, c *Complete) {
 
 func (s *State) guardFoldTask(t *TaskRecord, delta *Delta) {
 	changed := s.namespaces.changedVariables(t.Namespace, delta)
-	if j := s.jobs[t.Job]; j != nil && j.Guard != nil {
+	if j := s.jobs.open[t.Job]; j != nil && j.Guard != nil {
 		g := j.Guard
 		g.Disturbance, g.since = s.NextDisturbance(j), t.seq
 		if len(changed) > 0 {
@@ -211,7 +211,7 @@ func (s *State) guardFoldTask(t *TaskRecord, delta *Delta) {
 		if !g.fresh {
 			g.learn(changed)
 		}
-		s.touchJob(j)
+		s.jobs.touch(j)
 	}
 	for _, name := range changed {
 		u := s.namespaces.variableUse(t.Namespace, name)

@@ -19,12 +19,12 @@ func foldID(id string) string { return id + "/fold" }
 func isFoldID(id string) bool { return strings.HasSuffix(id, foldID("")) }
 
 // freeFoldID removes the fold task of an earlier task that had the ID of t.
-func (s *State) freeFoldID(t *TaskRecord) {
-	if s.Level < distinctFolds {
+func (r *retentionStore) freeFoldID(t *TaskRecord, at moment) {
+	if at.level < distinctFolds {
 		return
 	}
-	if earlier := s.Task(foldID(t.ID)); earlier != nil && earlier.State.Final() {
-		s.forgetFinished(earlier)
+	if earlier := r.task(foldID(t.ID)); earlier != nil && earlier.State.Final() {
+		r.forgetFinished(earlier, at)
 	}
 }
 
@@ -35,7 +35,7 @@ func (l *liveWork) hasFoldOf(task string, level uint64) bool {
 	if level >= countedFolds {
 		return l.folds[task] > 0
 	}
-	return l.tasks[foldID(task)] != nil
+	return l.tasks.byID[foldID(task)] != nil
 }
 
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
@@ -45,18 +45,18 @@ func (s *State) awaitsFold(t *TaskRecord) bool {
 }
 
 // lacksResultsToFold reports whether t is a fold task whose results are no longer kept.
-func (s *State) lacksResultsToFold(t *TaskRecord) bool {
+func (l taskTable) lacksResultsToFold(t *TaskRecord, level uint64) bool {
 	if t.FoldOf == "" {
 		return false
 	}
-	from := s.Task(t.FoldOf)
-	return from == nil || s.hasTakenFoldedID(from, t)
+	from := l.find(t.FoldOf)
+	return from == nil || hasTakenFoldedID(from, t, level)
 }
 
 // hasTakenFoldedID reports whether x is a later task with the ID of the task whose results a fold task needs.
-func (s *State) hasTakenFoldedID(x, fold *TaskRecord) bool {
+func hasTakenFoldedID(x, fold *TaskRecord, level uint64) bool {
 	isLater := x.Job != fold.Job || x.Submitted > fold.Submitted
-	return s.Level >= distinctFolds && x.ID == fold.FoldOf && isLater
+	return level >= distinctFolds && x.ID == fold.FoldOf && isLater
 }
 
 // isOverwritten reports whether an entry of retention belongs to a fold task that has lost its record to another one.

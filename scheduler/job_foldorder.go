@@ -117,13 +117,13 @@ func (s *State) foldInTurn(j *Job, t *TaskRecord, results bool) {
 		j.Progress.retriedEnd = max(j.Progress.retriedEnd, position+1)
 	}
 	s.rec.Put(orderKey(j.ID, position), (&finishedSpan{t.ID, span.Count, results}).record())
-	s.touchJob(j)
+	s.jobs.touch(j)
 }
 
 // foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
 func (s *State) foldNext(j *Job) {
 	for step := 0; j.foldTasks() < MaxFoldsAhead; step++ {
-		key, b := s.nextFinished(j)
+		key, b := j.nextFinished(s.rec, s.Level)
 		if b == nil {
 			return
 		}
@@ -140,7 +140,7 @@ func (s *State) foldNext(j *Job) {
 		if position+1 >= j.Progress.retriedEnd {
 			j.Progress.retriedEnd = 0
 		}
-		s.touchJob(j)
+		s.jobs.touch(j)
 		if f.results {
 			delete(s.unfolded, f.task)
 			j.Waiting--
@@ -151,14 +151,14 @@ func (s *State) foldNext(j *Job) {
 
 // nextFinished returns the record of the next task in the order of inputs, or nil if that task
 // has not finished. If no more inputs can come, it returns the first remaining record.
-func (s *State) nextFinished(j *Job) (key string, b []byte) {
-	if j.holdsFold(s.Level) {
+func (j *Job) nextFinished(rec Records, level uint64) (key string, b []byte) {
+	if j.holdsFold(level) {
 		return "", nil
 	}
-	key, b = passedRecord(s.rec, j)
+	key, b = passedRecord(rec, j)
 	if b == nil {
 		key = orderKey(j.ID, j.FoldAt)
-		b = s.rec.Get(key)
+		b = rec.Get(key)
 	}
 	if j.Ordered && j.Stop.Reached && positionOf(key) > j.Stop.At {
 		return "", nil
@@ -169,7 +169,7 @@ func (s *State) nextFinished(j *Job) (key string, b []byte) {
 	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
 		return "", nil
 	}
-	return firstFinished(s.rec, j)
+	return firstFinished(rec, j)
 }
 
 // holdsFold reports whether the job must not fold its next result: the fold has not begun, or retried inputs still run
@@ -191,7 +191,7 @@ func (s *State) foldMore() {
 		return
 	}
 	for _, j := range s.OpenJobs() {
-		isPutOff := s.pause.on && !s.cancelsInPortions(j)
+		isPutOff := s.pause.on && !j.cancelsInPortions(s.Level)
 		if s.folding[j.ID] && !isPutOff {
 			delete(s.folding, j.ID)
 			if j.dropsResults(s.Level) {
@@ -206,13 +206,13 @@ func (s *State) foldMore() {
 // loadFolding finds the jobs that foldMore had to continue when the state was written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if s.cancelsInPortions(j) {
+		if j.cancelsInPortions(s.Level) {
 			s.folding[j.ID] = true
 		}
 		if !j.foldsInTurn() || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
 			continue
 		}
-		if _, b := s.nextFinished(j); b != nil {
+		if _, b := j.nextFinished(s.rec, s.Level); b != nil {
 			s.folding[j.ID] = true
 		}
 	}
@@ -250,7 +250,7 @@ func (s *State) stopFolding(j *Job) {
 	for _, key := range keys {
 		s.rec.Delete(key)
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	j.Progress.retriedEnd = 0
 	if s.Level < WholeJobs {
 		j.FoldAt = lastPosition - 1 // a retry folds results as they come

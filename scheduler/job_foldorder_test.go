@@ -192,7 +192,7 @@ func checkOrdered(s *State) (err error) {
 				err = fmt.Errorf("task %s waits to be folded and is not kept for it", f.task)
 			}
 		}
-		if j := s.jobs[job]; j == nil || j.Cancelled {
+		if j := s.jobs.open[job]; j == nil || j.Cancelled {
 			err = fmt.Errorf("task %s waits to be folded by job %s, which is not open", f.task, job)
 		}
 		return true
@@ -200,7 +200,7 @@ func checkOrdered(s *State) (err error) {
 	if len(tasks) != len(s.unfolded) {
 		return fmt.Errorf("%d tasks are kept for their fold, %d wait", len(s.unfolded), len(tasks))
 	}
-	for id, j := range s.jobs {
+	for id, j := range s.jobs.open {
 		if j.Waiting != waiting[id] {
 			return fmt.Errorf("job %s counts %d results that wait, there are %d", id, j.Waiting, waiting[id])
 		}

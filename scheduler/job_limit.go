@@ -41,7 +41,7 @@ func (s *State) limitJob(c *LimitJob) Result {
 		s.rec.Put("h/"+j.ID, j.append(nil))
 		return Result{Code: OK}
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.applyJobLimit(j)
 	return Result{Code: OK}
 }

@@ -45,8 +45,8 @@ func (t *TaskRecord) place() placement.Place {
 }
 
 // inheritPlace lets a part, which must not be a candidate, wait in the place of the whole task.
-func (s *State) inheritPlace(part, whole *TaskRecord, position uint64) {
-	if s.Level >= keptPlaces {
+func inheritPlace(part, whole *TaskRecord, position, level uint64) {
+	if level >= keptPlaces {
 		part.options().place = &keptPlace{order: whole.place().Order, position: position}
 	}
 }
@@ -59,8 +59,8 @@ func (t *TaskRecord) dropPlace() {
 }
 
 // hurriedPriority returns the priority for parts that must not wait behind the rest of their job.
-func (s *State) hurriedPriority(t *TaskRecord) int32 {
-	if s.Level >= keptPlaces || t.Priority == math.MaxInt32 {
+func (t *TaskRecord) hurriedPriority(level uint64) int32 {
+	if level >= keptPlaces || t.Priority == math.MaxInt32 {
 		return t.Priority
 	}
 	return t.Priority + 1

@@ -26,7 +26,7 @@ func (s *State) raiseRetries(c *RaiseRetries) Result {
 		return refuse(Invalid, "a task can have at most %d retries", MaxRetries)
 	case j == nil:
 		return refuse(NotFound, "there is no job %s", c.ID)
-	case s.isOutsider(j.By): // the retries would run as the work of that token alone, see access_outsiders.go
+	case s.access.isOutsider(j.By, s.Level): // the retries would run as the work of that token alone, see access_outsiders.go
 		return refuse(Denied, "only the token that has opened job %s can give it more retries", c.ID)
 	case c.Retries <= j.LeastRetries:
 		return Result{Code: Duplicate}
@@ -35,15 +35,15 @@ func (s *State) raiseRetries(c *RaiseRetries) Result {
 	if j.Finished != 0 {
 		s.rec.Put("h/"+j.ID, j.append(nil))
 	} else {
-		s.touchJob(j)
+		s.jobs.touch(j)
 	}
 	return Result{Code: OK}
 }
 
 // startInJob applies the job of a task to an attempt that has just been assigned.
-func (s *State) startInJob(t *TaskRecord) {
-	if j := s.talliedJob(t); j != nil {
+func (l *jobTable) startInJob(t *TaskRecord, level uint64) {
+	if j := l.talliedJob(t, level); j != nil {
 		t.Retries = max(t.Retries, j.LeastRetries)
-		s.openTally(j, t.Worker)
+		l.openTally(j, t.Worker)
 	}
 }

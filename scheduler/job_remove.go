@@ -143,7 +143,7 @@ func (s *State) removalAllowed(x *removal) Result {
 	}
 	needed := ""
 	for id := range s.dependencies.count { // only maxima
-		if id > needed && s.tasks[id] == nil {
+		if id > needed && s.tasks.byID[id] == nil {
 			if t := s.Task(id); isOwned(t) {
 				needed = id
 			}
@@ -173,7 +173,7 @@ func (s *State) stepRemoval(x *removal) {
 		case removingKept:
 			work += s.retention.removeKept(x, s.moment())
 		default:
-			work += s.removeRecords(x)
+			work += x.removeRecords(s.rec)
 		}
 	}
 	if x.stage != removalDone {
@@ -264,10 +264,10 @@ func (r *retentionStore) removeKept(x *removal, at moment) (work int) {
 }
 
 // removeRecords removes some of the other records of the job, and returns their number.
-func (s *State) removeRecords(x *removal) (work int) {
+func (x *removal) removeRecords(rec Records) (work int) {
 	for _, prefix := range []string{"e/" + x.job + "/", orderPrefix(x.job)} {
-		for _, key := range firstKeys(s.rec, prefix, "") {
-			s.rec.Delete(key)
+		for _, key := range firstKeys(rec, prefix, "") {
+			rec.Delete(key)
 			work++
 		}
 	}

@@ -23,7 +23,7 @@ func decodeResized(r *wire.Reader) (Command, error) {
 
 // resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A fold
 // asks for nothing.
-func (s *State) resized(c *Replace, t *TaskRecord) (*Requirements, Result) {
+func (l queueList) resized(c *Replace, t *TaskRecord, level uint64) (*Requirements, Result) {
 	if !c.resizes() || len(c.Items) == 0 || t.FoldOf != "" {
 		return nil, Result{Code: OK}
 	}
@@ -35,5 +35,5 @@ func (s *State) resized(c *Replace, t *TaskRecord) (*Requirements, Result) {
 		o.Key = t.Options.Key
 	}
 	o.Requires.CPUs, o.Requires.Memory = cmp.Or(c.CPUs, o.Requires.CPUs), cmp.Or(c.Memory, o.Requires.Memory)
-	return o.Requires, s.queues.requirementsAllowed(&o, s.Level)
+	return o.Requires, l.requirementsAllowed(&o, level)
 }

@@ -34,7 +34,7 @@ func (s *State) resumeJob(c *Replace, j *Job) Result {
 	case c.Round != j.Round+1:
 		return refuse(Stale, "round %d is not the next one of job %s", c.Round, j.ID)
 	}
-	if r := s.nextRoundAllowed(j); r.Code != OK {
+	if r := s.jobs.nextRoundAllowed(j); r.Code != OK {
 		return r
 	}
 	begin, r := s.repeatBegin(j)
@@ -71,7 +71,7 @@ func (s *State) resumeTask(c *Replace, j *Job, t *TaskRecord) Result {
 	if r.Code != OK {
 		return r
 	}
-	if live := s.tasks[t.ID]; live != nil && s.Level >= RaisedLimits {
+	if live := s.tasks.byID[t.ID]; live != nil && s.Level >= RaisedLimits {
 		j.applyLimits(c, live, s.Level)
 	}
 	s.endRetryStep(j)
@@ -80,17 +80,17 @@ func (s *State) resumeTask(c *Replace, j *Job, t *TaskRecord) Result {
 
 // endRetryStep updates a job after a step of its retry.
 func (s *State) endRetryStep(j *Job) {
-	j.Resuming = j.Resuming && s.leftToRetry(j)
+	j.Resuming = j.Resuming && s.tasks.leftToRetry(j, s.Level)
 	s.beginSweep(j, 1)
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.endJob(j)
 }
 
 // leftToRetry reports whether the current retry of a job has not handled all tasks yet.
-func (s *State) leftToRetry(j *Job) (left bool) {
-	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
+func (l taskTable) leftToRetry(j *Job, level uint64) (left bool) {
+	l.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
 		u := mustUnfinished(key, value)
-		left = u.Order <= j.Mark && s.TaskToRetry(u) != nil
+		left = u.Order <= j.Mark && l.taskToRetry(u, level) != nil
 		return !left && u.Order <= j.Mark
 	})
 	return left
@@ -98,9 +98,11 @@ func (s *State) leftToRetry(j *Job) (left bool) {
 
 // TaskToRetry returns the task of u. It returns nil if farm no longer keeps that task, or the results
 // that the task folds.
-func (s *State) TaskToRetry(u Unfinished) *TaskRecord {
-	t := s.UnfinishedTask(u)
-	if t == nil || s.lacksResultsToFold(t) {
+func (s *State) TaskToRetry(u Unfinished) *TaskRecord { return s.tasks.taskToRetry(u, s.Level) }
+
+func (l taskTable) taskToRetry(u Unfinished, level uint64) *TaskRecord {
+	t := l.unfinishedTask(u)
+	if t == nil || l.lacksResultsToFold(t, level) {
 		return nil
 	}
 	return t
@@ -143,8 +145,8 @@ func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
 
 // countLostResults counts a failed fold for a job that ends although some results have expired before
 // a retry could fold them.
-func (s *State) countLostResults(j *Job) {
-	if s.Level >= WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(s.Unfinished(j.ID, 0, 1)) > 0 {
+func (u unfinishedTasks) countLostResults(j *Job, level uint64) {
+	if level >= WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(u.list(j.ID, 0, 1)) > 0 {
 		j.Folds++
 		j.FoldFailed++
 	}

@@ -119,12 +119,12 @@ func unfinishedKey(job string, order uint64) string {
 
 // countInputs updates a job that counts its inputs after the end of a task. It records the task
 // if a retry must handle it.
-func (s *State) countInputs(j *Job, t *TaskRecord, owed bool) {
+func (u unfinishedTasks) countInputs(j *Job, t *TaskRecord, owed bool) {
 	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
 		j.Done += t.inputsDone
 	}
 	if t.State != Succeeded || owed {
-		s.unfinished.add(j, t, owed)
+		u.add(j, t, owed)
 	}
 }
 
@@ -173,8 +173,10 @@ func (s *State) Unfinished(job string, from uint64, limit int) []Unfinished {
 
 // UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the
 // same ID by then.
-func (s *State) UnfinishedTask(u Unfinished) *TaskRecord {
-	if t := s.Task(u.Task); t != nil && t.Order == u.Order {
+func (s *State) UnfinishedTask(u Unfinished) *TaskRecord { return s.tasks.unfinishedTask(u) }
+
+func (l taskTable) unfinishedTask(u Unfinished) *TaskRecord {
+	if t := l.find(u.Task); t != nil && t.Order == u.Order {
 		return t
 	}
 	return nil
@@ -234,7 +236,7 @@ func (s *State) replace(c *Replace) Result {
 	case t.Job != j.ID || !s.unfinished.has(j.ID, t):
 		return Result{Code: Duplicate, Detail: "the task was replaced"}
 	}
-	if r := s.roundAllowed(c, j, t); r.Code != OK {
+	if r := s.jobs.roundAllowed(c, j, t, s.Level); r.Code != OK {
 		return r
 	}
 	if j.Resuming && c.Round == j.Round && t.State == Cancelled && len(c.Items) == 0 {
@@ -243,7 +245,7 @@ func (s *State) replace(c *Replace) Result {
 	if r := firstRefusal(s.replaceAllowed(c, t), c.continuedAllowed(s.Level)); r.Code != OK {
 		return r
 	}
-	requires, r := s.resized(c, t)
+	requires, r := s.queues.resized(c, t, s.Level)
 	if r.Code != OK {
 		return r
 	}
@@ -266,11 +268,11 @@ func (s *State) replace(c *Replace) Result {
 }
 
 // roundAllowed checks whether a retry of a job can begin or continue with task t.
-func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
+func (l *jobTable) roundAllowed(c *Replace, j *Job, t *TaskRecord, level uint64) Result {
 	switch {
-	case s.Level >= WholeJobs && j.Cancelled && j.LacksEnd():
+	case level >= WholeJobs && j.Cancelled && j.LacksEnd():
 		return refuse(Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
-	case s.Level >= WholeJobs && j.Cancelled && c.Round == j.Round:
+	case level >= WholeJobs && j.Cancelled && c.Round == j.Round:
 		return refuse(Conflict, "job %s was cancelled during its retry", j.ID)
 	case j.lacksBegin():
 		return refuse(Conflict, "the fold of job %s has not begun", j.ID)
@@ -281,18 +283,18 @@ func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
 	case c.Round != j.Round+1:
 		return refuse(Stale, "round %d of job %s is not for task %s", c.Round, j.ID, t.ID)
 	}
-	return s.nextRoundAllowed(j)
+	return l.nextRoundAllowed(j)
 }
 
 // nextRoundAllowed checks whether another retry of a job can begin.
-func (s *State) nextRoundAllowed(j *Job) Result {
+func (l *jobTable) nextRoundAllowed(j *Job) Result {
 	switch {
 	case !j.Sealed && !j.Resuming:
 		return refuse(Conflict, "job %s is still being submitted", j.ID)
 	case j.Cancelled && j.Finished == 0:
 		return refuse(Conflict, "job %s is being cancelled", j.ID)
-	case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-		return crowded("%d jobs are open, which is the limit", len(s.jobs))
+	case j.Finished != 0 && len(l.open) >= MaxJobs:
+		return crowded("%d jobs are open, which is the limit", len(l.open))
 	}
 	return Result{Code: OK}
 }
@@ -307,7 +309,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if (s.OnlyUnfolded(t) || t.lacksAttachments()) && len(c.Items) > 0 {
 		return refuse(Conflict, "other tasks have replaced task %s", t.ID)
 	}
-	if s.Level >= countedFolds && len(c.Items) > 0 && s.lacksResultsToFold(t) { // they have expired since the leader looked
+	if s.Level >= countedFolds && len(c.Items) > 0 && s.tasks.lacksResultsToFold(t, s.Level) { // they have expired since the leader looked
 		return refuse(Conflict, "task %s, whose results task %s folds, is no longer kept: retry the job again for its other tasks", t.FoldOf, t.ID)
 	}
 	if t.State == Cancelled && len(c.Items) == 0 && s.Level >= WholeJobs {
@@ -316,8 +318,8 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 	if t.Kind != Run && len(c.Items) > 0 {
 		return refuse(Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
 	}
-	if len(s.tasks)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
-		return crowded("%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
+	if len(s.tasks.byID)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
+		return crowded("%d tasks are waiting or running, the limit is %d", len(s.tasks.byID), maxLive(s.Level))
 	}
 	if t.Options != nil {
 		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
@@ -334,7 +336,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		if !strings.Contains(it.ID, "/") || isFoldID(it.ID) {
 			return refuse(Invalid, "%q is not a valid ID for a task that replaces another", it.ID)
 		}
-		if r := s.replacementIDAvailable(it.ID, t); r.Code != OK {
+		if r := s.tasks.replacementIDAvailable(it.ID, t, s.Level); r.Code != OK {
 			return r
 		}
 	}
@@ -343,11 +345,11 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 
 // replacementIDAvailable refuses an ID that remains from an earlier task with the ID of t. createReplacement would
 // take that task for its own, and the job would succeed without the input.
-func (s *State) replacementIDAvailable(id string, t *TaskRecord) Result {
-	if s.Level < distinctReplacements {
+func (l taskTable) replacementIDAvailable(id string, t *TaskRecord, level uint64) Result {
+	if level < distinctReplacements {
 		return Result{Code: OK}
 	}
-	x := s.Task(id)
+	x := l.find(id)
 	isOwn := x != nil && x.Job == t.Job && x.Order > t.Order // the command is a repetition
 	if x == nil || isOwn {
 		return Result{Code: OK}
@@ -392,24 +394,24 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 		s.checkpoints.handOver(t.ID, c.Checkpoints[i], n.ID)
 	}
 	n.inheritSetback(t, s.Level)
-	s.recordStarter(n)
-	s.widenConfinement(n)
+	s.access.recordStarter(n, s.Level)
+	s.access.widenConfinement(n, s.Clock)
 	j.recordRetried(n, s.Level)
-	s.setInputs(n, 1) // each input is tried again in a task of its own
+	n.setInputs(1, s.placement) // each input is tried again in a task of its own
 	s.addTask(n)
 }
 
 // copyTask returns a new task with the job and the options of t.
 func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: body,
-		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, facts: s.factsInJob(t)}
+		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth, facts: factsInJob(t, s.Level)}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
 		n.Options.retryID, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
 		if !t.State.Final() && n.hasDateDeadline() && s.pending.redating.contains(t) {
 			n.Options.Deadline = max(n.Options.Deadline+s.pending.redating.by, 1)
 		}
-		s.recordEndStates(n)
+		n.recordEndStates(s.tasks)
 		n.renewDeadline(s.Clock)
 	}
 	return n
@@ -423,7 +425,7 @@ func (s *State) uncountReplaced(j *Job, t *TaskRecord) {
 	if s.blobs.releaseTask(t, s.Clock) {
 		s.rec.Put("t/"+t.ID, s.encoder.record(t))
 	}
-	s.markReplaced(t)
+	s.retention.markReplaced(t, s.Level)
 	if !onlyUnfolded {
 		j.uncountCancelled(t)
 	}
@@ -471,8 +473,8 @@ func (s *State) Jobs(from string, limit int) []*Job {
 
 // OpenJobs returns the jobs that are not finished, by ID.
 func (s *State) OpenJobs() []*Job {
-	out := make([]*Job, 0, len(s.jobs))
-	for _, j := range s.jobs { // sorted below
+	out := make([]*Job, 0, len(s.jobs.open))
+	for _, j := range s.jobs.open { // sorted below
 		out = append(out, j)
 	}
 	slices.SortFunc(out, func(a, b *Job) int { return strings.Compare(a.ID, b.ID) })

@@ -90,8 +90,8 @@ func (s *State) auditCancelJob(c *CancelJob) {
 }
 
 func (s *State) jobStillCancels(c *CancelJob) bool {
-	j := s.jobs[c.ID]
-	return j != nil && s.cancelsInPortions(j)
+	j := s.jobs.open[c.ID]
+	return j != nil && j.cancelsInPortions(s.Level)
 }
 
 var removeJobRules = rules[*RemoveJob]{

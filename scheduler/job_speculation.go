@@ -137,7 +137,7 @@ func (s *State) speculateJob(c *SpeculateJob) Result {
 		return refuse(NotFound, "there is no job %s", c.ID)
 	case j.Speculation.Mode == c.Mode:
 		return Result{Code: Duplicate}
-	case c.Mode == SpeculateAlways && s.isOutsider(j.By): // the attempts would run as the work of that token alone, see access_outsiders.go
+	case c.Mode == SpeculateAlways && s.access.isOutsider(j.By, s.Level): // the attempts would run as the work of that token alone, see access_outsiders.go
 		return refuse(Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
 	}
 	j.Speculation.Mode = c.Mode
@@ -145,7 +145,7 @@ func (s *State) speculateJob(c *SpeculateJob) Result {
 		s.rec.Put("h/"+j.ID, j.append(nil))
 		return Result{Code: OK}
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	for _, t := range s.withSecondAttempts() {
 		if t.Job == j.ID && !j.Speculation.covers(t, s.Level) {
 			s.revokeSecond(t, "returned: its job no longer allows second attempts")
@@ -155,15 +155,17 @@ func (s *State) speculateJob(c *SpeculateJob) Result {
 }
 
 // MaySpeculate reports whether the farm has jobs that could get second attempts now.
-func (s *State) MaySpeculate() bool { return s.Level >= Speculation && s.full == "" && len(s.jobs) > 0 }
+func (s *State) MaySpeculate() bool {
+	return s.Level >= Speculation && s.full == "" && len(s.jobs.open) > 0
+}
 
 // AwaitsConsent reports whether a running task could get a second attempt at the log time now if its job asked for that.
 func (s *State) AwaitsConsent(t *TaskRecord, now int64) bool {
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	if j == nil || j.Speculation.Mode != SpeculateCells || j.Speculation.covers(t, s.Level) || t.writesGrantedFolder() {
 		return false
 	}
-	return j.Concurrency != 1 && len(s.workers.list) > 1 && s.mayHaveSecond(t, now)
+	return j.Concurrency != 1 && len(s.workers.list) > 1 && s.tasks.mayHaveSecond(t, now, s.Level)
 }
 
 // SpeculationDue reports whether a Speculate at the log time now would change the state. It changes nothing itself.
@@ -230,14 +232,14 @@ func (s *State) mustGiveWay(t *TaskRecord, now int64) bool {
 	if a == nil {
 		return false
 	}
-	isUnasked := s.Level >= askedSpeculation && !s.jobs[t.Job].Speculation.covers(t, s.Level)
+	isUnasked := s.Level >= askedSpeculation && !s.jobs.open[t.Job].Speculation.covers(t, s.Level)
 	return isUnasked || s.workers.get(a.Worker).place.Obstructs(&a.placing, now)
 }
 
 // isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine that may hang, while a
 // proven worker has capacity. The task must be able to get a further second attempt.
 func (s *State) isMisplaced(t *TaskRecord, now int64) bool {
-	a, j := t.SecondAttempt(), s.jobs[t.Job]
+	a, j := t.SecondAttempt(), s.jobs.open[t.Job]
 	if s.Level < SickMachines || a == nil || t.race().mishaps+1 >= maxMishaps || !j.straggles(a, now, s.Level) {
 		return false
 	}
@@ -252,7 +254,7 @@ func (s *State) isMisplaced(t *TaskRecord, now int64) bool {
 
 // isProvenElsewhere reports whether a worker has results in the job of a running task, and another machine than that task.
 func (s *State) isProvenElsewhere(w *Worker, t *TaskRecord) bool {
-	return w.ID != t.Worker && s.jobs[t.Job].Tallies.hasResults(w.ID) && !w.sharesHost(s.workers.get(t.Worker))
+	return w.ID != t.Worker && s.jobs.open[t.Job].Tallies.hasResults(w.ID) && !w.sharesHost(s.workers.get(t.Worker))
 }
 
 // secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its worker. The
@@ -324,14 +326,14 @@ func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map
 	surveys = map[string]*jobSurvey{}
 	for _, w := range s.workers.list {
 		for _, t := range w.tasks {
-			if now-t.Began() < minStraggler || !t.hasInputsOfJob() || !s.jobs[t.Job].straggles(t, now, s.Level) {
+			if now-t.Began() < minStraggler || !t.hasInputsOfJob() || !s.jobs.open[t.Job].straggles(t, now, s.Level) {
 				continue
 			}
 			if surveys[t.Job] == nil {
-				surveys[t.Job] = s.newSurvey(s.jobs[t.Job])
+				surveys[t.Job] = s.newSurvey(s.jobs.open[t.Job])
 			}
 			surveys[t.Job].suspect(w, hasStraggler)
-			if s.mayHaveSecond(t, now) {
+			if s.tasks.mayHaveSecond(t, now, s.Level) {
 				stragglers = append(stragglers, t)
 			}
 		}
@@ -367,7 +369,7 @@ func (s *State) newSurvey(j *Job) *jobSurvey {
 // if it cannot expect a trusted one. Among equals it prefers one on another machine, then one that has results of the job, and
 // then the emptiest. After a useless second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *TaskRecord, v *jobSurvey, idle []*Worker, now int64) (best *Worker) {
-	j, first := s.jobs[t.Job], s.workers.get(t.Worker)
+	j, first := s.jobs.open[t.Job], s.workers.get(t.Worker)
 	rank := func(w *Worker) []int {
 		beside, untried := 0, 1
 		if w.sharesHost(first) {

@@ -64,7 +64,7 @@ func runOnMachines(t *testing.T, machines []machine, durations []int64, mode Spe
 		s.Step(&Submit{ID: fmt.Sprint("t", i), Job: "j", Kind: Run})
 	}
 	s.Step(&SealJob{ID: "j", Total: uint64(len(durations))})
-	for now := step; s.jobs["j"] != nil; now += step {
+	for now := step; s.jobs.open["j"] != nil; now += step {
 		if now > 3600*second {
 			t.Fatalf("the job does not end on the machines %v", machines)
 		}

@@ -75,7 +75,7 @@ func (s *State) limitFailures(c *LimitFailures) Result {
 		s.rec.Put("h/"+j.ID, j.append(nil))
 		return Result{Code: OK}
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	if !j.Cancelled {
 		s.applyFailureLimit(j)
 		s.endJob(j)
@@ -108,7 +108,7 @@ func (s *State) countFailedTask(j *Job, t *TaskRecord) {
 
 // countFailedInputs counts the failed inputs of a task whose other inputs have results. See Complete.FailedInputs.
 func (s *State) countFailedInputs(t *TaskRecord, indexes []uint32) {
-	j, p := s.jobs[t.Job], t.InputSpan()
+	j, p := s.jobs.open[t.Job], t.InputSpan()
 	if j == nil {
 		return
 	}
@@ -147,11 +147,11 @@ func (s *State) applyFailureLimit(j *Job) {
 }
 
 // uncountFailedTask no longer counts the inputs of a task that runs again.
-func (s *State) uncountFailedTask(j *Job, t *TaskRecord) {
+func (j *Job) uncountFailedTask(t *TaskRecord, rec Records) {
 	p := t.InputSpan()
 	for position := p.First; position < p.End() && j.Stop.Failed > 0; position++ {
-		if key := failureKey(j.ID, position); s.rec.Get(key) != nil {
-			s.rec.Delete(key)
+		if key := failureKey(j.ID, position); rec.Get(key) != nil {
+			rec.Delete(key)
 			j.Stop.Failed--
 		}
 	}
@@ -225,7 +225,7 @@ func (s *State) beginSweep(j *Job, from uint64) {
 	if j.Stop.sweepFrom == 0 || from < j.Stop.sweepFrom {
 		j.Stop.sweepFrom = from
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	if n := len(s.stopping); n == 0 || s.stopping[n-1] != j {
 		s.stopping = append(s.stopping, j)
 	}
@@ -240,7 +240,7 @@ func (s *State) sweep(j *Job) {
 	last, more := s.LiveFrom(j.Stop.sweepFrom-1, math.MaxInt, func(t *TaskRecord) bool {
 		if t.Job == j.ID && j.cutsOff(t) {
 			list = append(list, t)
-			s.spend(cancelling, t)
+			s.entry.spend(cancelling, t)
 		}
 		return len(list) < maxSwept && s.mayDo(cancelling)
 	})
@@ -249,7 +249,7 @@ func (s *State) sweep(j *Job) {
 		j.Stop.sweepFrom = last + 1
 		s.folding[j.ID] = true // Advance continues with the next entry
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 	for _, t := range list {
 		s.cancelTask(t)
 	}
@@ -261,8 +261,8 @@ func (s *State) sweep(j *Job) {
 }
 
 // awaitsSweep reports whether a later entry will cancel a task for its job.
-func (s *State) awaitsSweep(t *TaskRecord) bool {
-	j := s.jobs[t.Job]
+func (l *jobTable) awaitsSweep(t *TaskRecord) bool {
+	j := l.open[t.Job]
 	return j != nil && j.Stop.sweepFrom != 0 && j.cutsOff(t)
 }
 
@@ -271,7 +271,7 @@ func (s *State) endStopped(j *Job) {
 	if !j.Stop.Reached || j.Cancelled || j.Succeeded+j.Failed < j.Total || j.foldTasks() > 0 || j.Begin == BeginLive || !j.hasReceivedUpTo(j.Stop.At) {
 		return
 	}
-	if _, b := s.nextFinished(j); b == nil {
+	if _, b := j.nextFinished(s.rec, s.Level); b == nil {
 		s.markCancelled(j)
 	}
 }
@@ -282,11 +282,11 @@ func stillStopping(j *Job) Result {
 }
 
 // sealStopped records that a job which has ended at its limit has all its inputs. The limit can be faster than the client.
-func (s *State) sealStopped(c *SealJob) {
-	j := s.Job(c.ID)
+func (l *jobTable) sealStopped(c *SealJob) {
+	j := l.find(c.ID)
 	if j.Stop.Reached && j.AtCancel == EndMissing && c.Inputs == j.Inputs {
 		j.AtCancel = EndReceived
-		s.rec.Put("h/"+j.ID, j.append(nil))
+		l.rec.Put("h/"+j.ID, j.append(nil))
 	}
 }
 

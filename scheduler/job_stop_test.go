@@ -54,7 +54,7 @@ func (s *scene) report(t *TaskRecord, bad map[uint64]bool) {
 // runMap submits and ends tasks in a random order until nothing is left. It returns the first inputs of the folded tasks.
 func (s *scene) runMap(rnd *rand.Rand, waiting []*Submit, inputs uint64, bad map[uint64]bool) (folded []uint64) {
 	s.t.Helper()
-	for len(waiting) > 0 || len(s.state.tasks) > 0 {
+	for len(waiting) > 0 || len(s.state.tasks.byID) > 0 {
 		running := s.state.live.where(func(t *TaskRecord) bool { return t.State == Running && t.FoldOf == "" })
 		switch step := rnd.IntN(8); {
 		case step < 3 && len(waiting) > 0:
@@ -297,8 +297,8 @@ func TestFoldWaitsForItsBeginning(t *testing.T) {
 				}
 				s.resumeMap()
 				s.reload()
-				if len(s.state.tasks) != 1 {
-					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, len(s.state.tasks))
+				if len(s.state.tasks.byID) != 1 {
+					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, len(s.state.tasks.byID))
 				}
 				s.end("j.begin", Success)
 			}

@@ -64,15 +64,15 @@ func (l Tallies) lacksResults(worker string) bool {
 }
 
 // talliedJob returns the job in whose Tallies a task counts, or nil.
-func (s *State) talliedJob(t *TaskRecord) *Job {
-	if s.Level < RestingWorkers || t.workJob() == "" || t.Parent != "" {
+func (l *jobTable) talliedJob(t *TaskRecord, level uint64) *Job {
+	if level < RestingWorkers || t.workJob() == "" || t.Parent != "" {
 		return nil
 	}
-	return s.jobs[t.Job]
+	return l.open[t.Job]
 }
 
 // openTally returns the Tally of a worker, or nil if the job has no space for it.
-func (s *State) openTally(j *Job, worker string) *Tally {
+func (l *jobTable) openTally(j *Job, worker string) *Tally {
 	i, found := j.Tallies.index(worker)
 	switch {
 	case found:
@@ -80,22 +80,22 @@ func (s *State) openTally(j *Job, worker string) *Tally {
 		return nil
 	default:
 		j.Tallies = slices.Insert(j.Tallies, i, Tally{Worker: worker})
-		s.touchJob(j)
+		l.touch(j)
 	}
 	return &j.Tallies[i]
 }
 
 // tallyReport counts the report with which an attempt ends.
-func (s *State) tallyReport(t *TaskRecord, c *Complete) {
-	j := s.talliedJob(t)
+func (l *jobTable) tallyReport(t *TaskRecord, c *Complete, level uint64) {
+	j := l.talliedJob(t, level)
 	if j == nil {
 		return
 	}
-	x := s.openTally(j, t.Worker)
+	x := l.openTally(j, t.Worker)
 	if x == nil {
 		return
 	}
-	s.touchJob(j)
+	l.touch(j)
 	done := c.InputsDone
 	switch c.Status {
 	case Success:
@@ -116,15 +116,15 @@ func (s *State) tallyReport(t *TaskRecord, c *Complete) {
 }
 
 // tallyFailure counts an attempt that has ended with a status while its task goes on with another one.
-func (s *State) tallyFailure(t *TaskRecord, worker string, status Status) {
-	j := s.talliedJob(t)
+func (l *jobTable) tallyFailure(t *TaskRecord, worker string, status Status, level uint64) {
+	j := l.talliedJob(t, level)
 	hasFailed := status == Failure || status == Permanent || status == Unfit
 	if j == nil || !hasFailed {
 		return
 	}
-	if x := s.openTally(j, worker); x != nil {
+	if x := l.openTally(j, worker); x != nil {
 		x.Failures++
-		s.touchJob(j)
+		l.touch(j)
 	}
 }
 

@@ -11,9 +11,9 @@ func (g *traffic) checkJobs(s *State) error { return checkJobsAfter(s, g.oldCanc
 
 // checkJobsAfter checks the jobs of a state. oldCancels has those that were cancelled below spanlessFailures.
 func checkJobsAfter(s *State, oldCancels map[string]bool) error {
-	for id, j := range s.jobs {
+	for id, j := range s.jobs.open {
 		live, folds := uint64(0), uint64(0)
-		for _, t := range s.tasks {
+		for _, t := range s.tasks.byID {
 			if t.Job == id && t.FoldOf == "" {
 				live++
 			} else if t.Job == id {

@@ -28,7 +28,7 @@ func (j *Job) shareOf(t *TaskRecord, level uint64) placement.Share {
 // beginTurns gives the live tasks their shares when the farm has reached the level fairTokens.
 func (s *State) beginTurns() {
 	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job != "" && t.placing.Joined() }) {
-		s.placement.SetShare(&t.placing, s.jobs[t.Job].shareOf(t, s.Level), t.State == Running)
+		s.placement.SetShare(&t.placing, s.jobs.open[t.Job].shareOf(t, s.Level), t.State == Running)
 	}
 }
 

@@ -175,8 +175,8 @@ func TestTurnsInRandomHistories(t *testing.T) {
 			l.finish(rnd.IntN(4))
 		}
 		l.finish(100)
-		if len(l.state.tasks) > 0 {
-			t.Fatalf("seed %d: %d tasks never start", seed, len(l.state.tasks))
+		if len(l.state.tasks.byID) > 0 {
+			t.Fatalf("seed %d: %d tasks never start", seed, len(l.state.tasks.byID))
 		}
 	}
 }

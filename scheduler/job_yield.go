@@ -45,7 +45,7 @@ func (s *State) mayYield(t *TaskRecord, c *Complete) bool {
 	if s.Level < yieldingBatches || !s.partsAllowed(t, parts) {
 		return false
 	}
-	isCancelled := t.Cancelling || s.jobs[t.Job].Cancelled
+	isCancelled := t.Cancelling || s.jobs.open[t.Job].Cancelled
 	takesID := func(child *Submit) bool {
 		return slices.ContainsFunc(parts[1:], func(p Part) bool { return p.ID == child.ID })
 	}
@@ -54,7 +54,7 @@ func (s *State) mayYield(t *TaskRecord, c *Complete) bool {
 
 // discardAttempt accepts a report without any of its results, and lets the task run again.
 func (s *State) discardAttempt(t *TaskRecord, c *Complete) {
-	s.emit(s.acceptance(t))
+	s.emit(s.namespaces.acceptance(t))
 	s.retention.observer.Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
 	s.blocked.dropCondition(t)
 	if !s.endIfCancelling(t) {
@@ -74,12 +74,12 @@ func (s *State) yield(t *TaskRecord, y *Yield) {
 	}
 	s.touch(t)
 
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	j.Total += uint64(len(others))
-	s.touchJob(j)
+	s.jobs.touch(j)
 	priority := t.Priority
 	if y.Hurries {
-		priority = s.hurriedPriority(t)
+		priority = t.hurriedPriority(s.Level)
 	}
 	s.addParts(t, others, priority)
 }

@@ -133,10 +133,10 @@ func (l *journalStore) of(x *stepRecord) *journal {
 
 // journalReport records the accepted report of a task, if the task belongs to a loop. An attempt
 // that the worker has given back leaves nothing.
-func (s *State) journalReport(t *TaskRecord, c *Complete) {
-	x := s.steps.of(t)
+func (l *stepStore) journalReport(t *TaskRecord, c *Complete, level uint64) {
+	x := l.of(t)
 	hasEnded := c.Status == Success || c.Status == Failure || c.Status == Permanent || c.Status == Stopped
-	if x == nil || !x.isLoop() || !hasEnded || s.Level < loopJournals {
+	if x == nil || !x.isLoop() || !hasEnded || level < loopJournals {
 		return
 	}
 	o := readOutcome(c.Outcome)
@@ -146,7 +146,7 @@ func (s *State) journalReport(t *TaskRecord, c *Complete) {
 	if !hasValue && !hasFiles && !o.hasText() {
 		return
 	}
-	j := s.steps.journals.of(x)
+	j := l.journals.of(x)
 	if o.hasText() {
 		from := JournalEntry{Round: x.round, Scope: t.Scope()}
 		j.addOutput(from, &o)
@@ -163,11 +163,11 @@ func (s *State) journalReport(t *TaskRecord, c *Complete) {
 
 // journalStored records that the rounds of a loop up to the given one are stored. Their files count
 // from now on.
-func (s *State) journalStored(x *stepRecord, round uint64) {
-	if s.Level < loopJournals {
+func (l *stepStore) journalStored(x *stepRecord, round, level uint64) {
+	if level < loopJournals {
 		return
 	}
-	j := s.steps.journals.of(x)
+	j := l.journals.of(x)
 	if j.value.round <= round {
 		j.storedValue = j.value
 	}
@@ -177,11 +177,11 @@ func (s *State) journalStored(x *stepRecord, round uint64) {
 
 // journalDropped records that the rounds after the stored one were dropped, and will repeat. It
 // forgets their values, files and warnings. Their output stays, and is followed by a note.
-func (s *State) journalDropped(x *stepRecord, stored uint64) {
-	if s.Level < loopJournals {
+func (l *stepStore) journalDropped(x *stepRecord, stored, level uint64) {
+	if level < loopJournals {
 		return
 	}
-	j := s.steps.journals.of(x)
+	j := l.journals.of(x)
 	j.dropValues(stored)
 	j.dropPendingBundles()
 	j.dropWarnings(stored)

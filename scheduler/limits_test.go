@@ -34,7 +34,7 @@ func TestSubmitLimits(t *testing.T) {
 	submitted(t, s, Submit{ID: "a", Retries: MaxRetries + 1}, Invalid, "out of range")
 	submitted(t, s, Submit{ID: "a", Kind: Patch}, Invalid, "needs a namespace")
 	submitted(t, s, Submit{ID: "a", Body: make([]byte, MaxBodyBytes+1)}, Limit, fmt.Sprint(MaxBodyBytes))
-	if len(s.tasks) != 0 || s.namespaces.count() != 0 || s.Order != 0 {
+	if len(s.tasks.byID) != 0 || s.namespaces.count() != 0 || s.Order != 0 {
 		t.Error("a refused task left something")
 	}
 	submitted(t, s, Submit{ID: long, Namespace: long, Body: make([]byte, MaxBodyBytes), Retries: MaxRetries}, OK, "")
@@ -56,8 +56,8 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	}
 	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", firstMaxNamespaces))
 	submitted(t, s, Submit{ID: "another", Namespace: "m"}, OK, "")
-	for i := len(s.tasks); i < MaxLive; i++ {
-		s.tasks[fmt.Sprint("x", i)] = nil
+	for i := len(s.tasks.byID); i < MaxLive; i++ {
+		s.tasks.byID[fmt.Sprint("x", i)] = nil
 	}
 	submitted(t, s, Submit{ID: "last"}, Limit, fmt.Sprintf("%d tasks", MaxLive))
 	submitted(t, s, Submit{ID: "t0"}, Duplicate, "")
@@ -252,14 +252,14 @@ func TestFullQueueLeavesRoom(t *testing.T) {
 	full := &TaskOptions{Queue: "full"}
 	submitted(t, s, Submit{ID: "first", Options: full}, OK, "")
 	s.fillPlacement("full", MaxLive-1, false)
-	for n := len(s.tasks); n < MaxLive; n++ {
-		s.tasks[fmt.Sprint("of full ", n)] = &TaskRecord{}
+	for n := len(s.tasks.byID); n < MaxLive; n++ {
+		s.tasks.byID[fmt.Sprint("of full ", n)] = &TaskRecord{}
 	}
 	submitted(t, s, Submit{ID: "next", Options: full}, Limit, "queue full")
 	submitted(t, s, Submit{ID: "other"}, OK, "")
 	submitted(t, s, Submit{ID: "set", Namespace: "n", Kind: Patch, Body: (&Delta{}).Encode()}, OK, "")
-	for n := len(s.tasks); n < MaxLiveTotal; n++ {
-		s.tasks[fmt.Sprint("of others ", n)] = &TaskRecord{}
+	for n := len(s.tasks.byID); n < MaxLiveTotal; n++ {
+		s.tasks.byID[fmt.Sprint("of others ", n)] = &TaskRecord{}
 	}
 	submitted(t, s, Submit{ID: "last"}, Limit, fmt.Sprintf("%d tasks", MaxLiveTotal))
 }

@@ -73,31 +73,31 @@ func (m *memoryAccount) count(t *TaskRecord) {
 }
 
 // recountChanged ends a command. A rule can touch a task before it changes the task, so counting any earlier would miss changes.
-func (s *State) recountChanged() {
-	for _, t := range s.memory.changed {
+func (m *memoryAccount) recountChanged(rec Records, level uint64) {
+	for _, t := range m.changed {
 		t.changed = false
-		if s.Level >= storedHistory && !t.State.Final() {
-			t.storeHistory(s.rec)
+		if level >= storedHistory && !t.State.Final() {
+			t.storeHistory(rec)
 		}
-		s.memory.count(t)
+		m.count(t)
 	}
-	s.memory.changed = emptied(s.memory.changed)
+	m.changed = emptied(m.changed)
 }
 
-func (s *State) setMemory(c *SetMemory) Result {
+func (m *memoryAccount) setMemory(c *SetMemory, rec Records, level uint64) Result {
 	switch {
-	case s.Level < CountedMemory:
+	case level < CountedMemory:
 		return refuse(Invalid, "the memory can be limited only from feature level %d on", CountedMemory)
 	case c.Bytes > math.MaxInt64, len(c.Node) > MaxIDBytes:
 		return refuse(Invalid, "a field of the limit of memory is out of range")
-	case *c == s.memory.limit:
+	case *c == m.limit:
 		return Result{Code: Duplicate}
 	case c.Bytes == 0:
-		s.rec.Delete(memoryKey)
-		s.memory.limit = SetMemory{}
+		rec.Delete(memoryKey)
+		m.limit = SetMemory{}
 	default:
-		s.rec.Put(memoryKey, wire.AppendString(wire.AppendUint([]byte{recordVersion}, c.Bytes), c.Node))
-		s.memory.limit = *c
+		rec.Put(memoryKey, wire.AppendString(wire.AppendUint([]byte{recordVersion}, c.Bytes), c.Node))
+		m.limit = *c
 	}
 	return Result{Code: OK}
 }
@@ -109,13 +109,13 @@ func (s *State) Memory() LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * keyMemory
-	return s.memory.tasks + s.steps.memory + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys) + s.retention.kept.wantedMemory
+	return s.memory.tasks + s.steps.memory + s.memoryOfJobs() + s.namespaces.footprint() + uint64(keys) + s.retention.kept.wantedMemory
 }
 
-func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs)*jobMemory) }
+func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs.open)*jobMemory) }
 
-func (s *State) memoryOfNamespaces() uint64 {
-	return uint64(s.namespaces.count()*namespaceMemory + allocated(s.namespaces.nameBytes))
+func (d *namespaceStore) footprint() uint64 {
+	return uint64(d.count()*namespaceMemory + allocated(d.nameBytes))
 }
 
 // memoryIsFull reports whether the account has reached its limit.

@@ -50,7 +50,7 @@ func (s *State) spareIn(id backlogID) uint64 {
 	}
 	switch id.stock {
 	case namespaceStock:
-		return bytesBelow(stock, s.memoryOfNamespaces())
+		return bytesBelow(stock, s.namespaces.footprint())
 	case failureStock:
 		return bytesBelow(stock, s.retention.kept.wantedMemory)
 	}
@@ -66,7 +66,7 @@ func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
 
 // addsToBacklog reports whether a submission that needs memory must wait for it.
 func (s *State) addsToBacklog(c *Submit) bool {
-	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.sketch(c, nil))
+	return s.Level < ownBacklogs || s.joinsLargeBacklog(s.deployments.sketch(c, nil, s.moment()))
 }
 
 // retryAddsToBacklog is addsToBacklog for a finished task that would run again.
@@ -87,17 +87,17 @@ func (s *State) joinsLargeBacklog(t *TaskRecord) bool {
 }
 
 // sketch returns the fields of a submission's task that decide about its backlog. parent can be nil.
-func (s *State) sketch(c *Submit, parent *TaskRecord) *TaskRecord {
+func (l *deploymentList) sketch(c *Submit, parent *TaskRecord, at moment) *TaskRecord {
 	t := &TaskRecord{Namespace: c.Namespace, Job: c.Job, Kind: c.Kind}
 	if c.Options != nil {
 		t.Options = c.Options.clone()
-		t.Options.deployment = s.deploymentFor(c)
+		t.Options.deployment = l.deploymentFor(c)
 	}
-	if c.Delay > 0 || t.timing().At > s.Today() {
-		t.NotBefore = s.Clock + 1
+	if c.Delay > 0 || t.timing().At > at.today {
+		t.NotBefore = at.now + 1
 	}
 	if parent != nil {
-		t.Depth = s.depthOf(c, parent)
+		t.Depth = c.depthOf(parent, at)
 	}
 	return t
 }
@@ -105,7 +105,7 @@ func (s *State) sketch(c *Submit, parent *TaskRecord) *TaskRecord {
 // sketchOfRetry is sketch for a finished task that would run again.
 func (s *State) sketchOfRetry(id string) *TaskRecord {
 	t := s.Task(id) // a copy
-	t.NotBefore = s.startOfRetry(t)
+	t.NotBefore = t.startOfRetry(s.moment())
 	if t.callsMethod() {
 		t.Options.deployment = s.DeploymentOf(t.Namespace)
 	}
@@ -113,8 +113,8 @@ func (s *State) sketchOfRetry(id string) *TaskRecord {
 }
 
 // backlogOf returns the backlog that a task has or would join.
-func (s *State) backlogOf(t *TaskRecord) backlogID {
-	return backlogID{owner: s.memory.backlogs.keyOf(t), depth: min(t.Depth, deepestBacklog)}
+func (m *memoryAccount) backlogOf(t *TaskRecord) backlogID {
+	return backlogID{owner: m.backlogs.keyOf(t), depth: min(t.Depth, deepestBacklog)}
 }
 
 // largeBacklogOf returns the large backlog or stock to which a new task would add. parent can be nil.
@@ -123,7 +123,7 @@ func (s *State) largeBacklogOf(t, parent *TaskRecord) (id backlogID, found bool)
 	if s.spareIn(id) == 0 && slices.ContainsFunc(t.placeNames(), s.namespaces.lacks) {
 		return id, true
 	}
-	id = s.backlogOf(t)
+	id = s.memory.backlogOf(t)
 	followsTimer := parent != nil && parent.startsLate()
 	if t.startsLate() && !followsTimer { // a new series will reach all depths, and nothing stops it then
 		id.depth = allDepths
@@ -137,7 +137,7 @@ func (s *State) largeBacklogOf(t, parent *TaskRecord) (id backlogID, found bool)
 // In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task,
 // but many of these are normal, and the new task may be the one that wakes them.
 func (s *State) passesBacklog(t *TaskRecord) bool {
-	b := s.memory.backlogs.get(s.backlogOf(t))
+	b := s.memory.backlogs.get(s.memory.backlogOf(t))
 	growsAfterStart := b.returned >= s.share() || b.blocked >= s.memory.limit.Bytes/reservePart
 	return !growsAfterStart && s.canStartNow(t) && !s.isFarAboveLimit()
 }
@@ -168,12 +168,12 @@ func (s *State) largeBacklogOfReport(t *TaskRecord, children []*Submit, namespac
 	if stock := (backlogID{stock: namespaceStock}); s.spareIn(stock) == 0 {
 		large = slices.Repeat([]backlogID{stock}, namespaces)
 	}
-	own, hasSuccessor := s.backlogOf(t), false
+	own, hasSuccessor := s.memory.backlogOf(t), false
 	failures := backlogID{stock: failureStock}
 	isRepair := t.timing().retryID != nil // somebody has retried it
 	for _, c := range children {
-		child := s.sketch(c, t)
-		next := s.backlogOf(child)
+		child := s.deployments.sketch(c, t, s.moment())
+		next := s.memory.backlogOf(child)
 		continuesTimer := own.owner.delayed && next.owner == own.owner
 		id, isLarge := s.largeBacklogOf(child, t)
 		refillsBacklog := isLarge && (next == own || s.resumesTimer(next.owner, t))
@@ -200,11 +200,11 @@ func (s *State) resumesTimer(next ownerKey, parent *TaskRecord) bool {
 	if !next.delayed || s.isFarAboveLimit() {
 		return false
 	}
-	timer := s.lastTimerOf(parent)
+	timer := s.tasks.lastTimerOf(parent)
 	if timer == nil {
 		return false
 	}
-	owner := s.backlogOf(timer).owner
+	owner := s.memory.backlogOf(timer).owner
 	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.callsMethod() { // a finished call has none
 		owner.deployment = d.Pattern
 	}
@@ -213,12 +213,12 @@ func (s *State) resumesTimer(next ownerKey, parent *TaskRecord) bool {
 
 // lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have links without a delay: a
 // message, or a start time that has passed.
-func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
+func (l taskTable) lastTimerOf(t *TaskRecord) *TaskRecord {
 	for range deepestBacklog + 1 {
 		if t == nil || t.startsLate() {
 			return t
 		}
-		t = s.Task(t.Parent)
+		t = l.find(t.Parent)
 	}
 	return nil
 }

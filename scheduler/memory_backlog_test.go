@@ -11,8 +11,8 @@ import (
 func checkBacklogs(s *State) error {
 	want, got := map[backlogID]backlog{}, map[backlogID]backlog{}
 	waits := 0
-	for _, t := range s.tasks {
-		own := s.backlogOf(t)
+	for _, t := range s.tasks.byID {
+		own := s.memory.backlogOf(t)
 		for _, id := range []backlogID{own, {owner: own.owner, depth: allDepths}} {
 			b := want[id]
 			b.add(1, uint64(t.footprint()), t.backlogPart())
@@ -127,7 +127,7 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 	const days = deepestBacklog + 3
 	f := newSmallFarm(t, shopMemory/4, 1)
 	f.fillWith(&Submit{Kind: Run, Delay: crowdTime})
-	timers := uint64(len(f.state.tasks))
+	timers := uint64(len(f.state.tasks.byID))
 	f.useReserve()
 	discarded := f.work(func(x *TaskRecord) *Complete {
 		if !x.startsLate() || x.Depth == days {

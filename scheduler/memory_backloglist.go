@@ -242,11 +242,11 @@ func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.back
 
 func (s *State) describeLargest(o *backlogOwner) string {
 	sum, kept := o.byDepth[allDepths], &s.retention.kept
-	switch max(sum.bytes, s.memoryOfNamespaces(), s.memoryOfJobs(), kept.wantedMemory) {
-	case s.memoryOfNamespaces():
+	switch max(sum.bytes, s.namespaces.footprint(), s.memoryOfJobs(), kept.wantedMemory) {
+	case s.namespaces.footprint():
 		return fmt.Sprintf("%d namespaces", s.namespaces.count())
 	case s.memoryOfJobs():
-		return fmt.Sprintf("%d open jobs", len(s.jobs))
+		return fmt.Sprintf("%d open jobs", len(s.jobs.open))
 	case kept.wantedMemory:
 		return fmt.Sprintf("%d finished tasks that objects still want", kept.wanted.count)
 	}

@@ -14,7 +14,7 @@ func (s *State) outgrewMemory(t *TaskRecord, children []*Submit, namespaces int)
 	if s.Level < ownBacklogs {
 		return len(children)+namespaces > 1 && !s.nextStageHasRoom(t)
 	}
-	return s.reportAddedToBacklog(t, s.withoutMovedTimers(t, children), namespaces)
+	return s.reportAddedToBacklog(t, s.retention.withoutMovedTimers(t, children), namespaces)
 }
 
 // A stage consists of the live tasks with the same Depth.
@@ -33,8 +33,8 @@ func (s *State) nextStageHasRoom(t *TaskRecord) bool {
 
 // joinedBacklog reports whether a task that is not live yet would add to a large backlog.
 func (s *State) joinedBacklog(t *TaskRecord, continuesTimer bool) bool {
-	share, id := s.share(), s.backlogOf(t)
-	if s.memoryOfNamespaces() >= share && slices.ContainsFunc(t.placeNames(), s.namespaces.lacks) {
+	share, id := s.share(), s.memory.backlogOf(t)
+	if s.namespaces.footprint() >= share && slices.ContainsFunc(t.placeNames(), s.namespaces.lacks) {
 		return true
 	}
 	if t.startsLate() && !continuesTimer {
@@ -47,17 +47,17 @@ func (s *State) joinedBacklog(t *TaskRecord, continuesTimer bool) bool {
 // new namespaces. The end of the task makes room for its successor in a series.
 func (s *State) reportAddedToBacklog(t *TaskRecord, children []*Submit, namespaces int) bool {
 	added := 0
-	if s.memoryOfNamespaces() >= s.share() {
+	if s.namespaces.footprint() >= s.share() {
 		added = namespaces
 	}
 	// A task that leaves a backlog makes room for any other. That must not hold near the share, to which clients fill it again.
-	makesRoom := s.memory.backlogs.get(s.backlogOf(t)).bytes >= 2*s.share()
+	makesRoom := s.memory.backlogs.get(s.memory.backlogOf(t)).bytes >= 2*s.share()
 	roomIsTaken := false
-	lastTimer := s.lastTimerOf(t)
+	lastTimer := s.tasks.lastTimerOf(t)
 	for _, c := range children {
-		child := s.sketch(c, t)
+		child := s.deployments.sketch(c, t, s.moment())
 		continuesTimer := s.continuesTimer(child, t, lastTimer)
-		isSuccessor := continuesTimer || s.backlogOf(child).undelayed() == s.backlogOf(t).undelayed()
+		isSuccessor := continuesTimer || s.memory.backlogOf(child).undelayed() == s.memory.backlogOf(t).undelayed()
 		if s.joinedBacklog(child, continuesTimer) {
 			added++
 			makesRoom = makesRoom || isSuccessor
@@ -82,7 +82,7 @@ func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {
 	if lastTimer == nil || !child.startsLate() {
 		return false
 	}
-	isDirect, isSameKind := parent == lastTimer, s.backlogOf(child).owner == s.backlogOf(lastTimer).owner
+	isDirect, isSameKind := parent == lastTimer, s.memory.backlogOf(child).owner == s.memory.backlogOf(lastTimer).owner
 	if s.isFarAboveLimit() {
 		return isDirect && isSameKind
 	}

@@ -14,14 +14,14 @@ import (
 func checkAccount(s *State) error {
 	var tasks, causes, jobs uint64
 	var stages [countedStages]uint64
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		tasks += uint64(t.footprint())
 		causes += uint64(t.causeFootprint())
 		if t.Depth < countedStages {
 			stages[t.Depth] += uint64(t.footprint())
 		}
 	}
-	for _, j := range s.jobs {
+	for _, j := range s.jobs.open {
 		jobs += uint64(len(j.Body))
 	}
 	if causes != s.memory.causes || stages != s.memory.stages {
@@ -150,7 +150,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 1)
 	roots, _ := f.fill()
 	postponed := 0
-	for len(f.state.tasks) > 0 {
+	for len(f.state.tasks.byID) > 0 {
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
 			continue
@@ -167,8 +167,8 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == Queued {
 			postponed++
 		}
-		if most := roots + roots/stockPart + fanOut; len(f.state.tasks) > most {
-			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks), most)
+		if most := roots + roots/stockPart + fanOut; len(f.state.tasks.byID) > most {
+			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.byID), most)
 		}
 	}
 	if postponed == 0 {
@@ -312,9 +312,9 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
 	f.t.Helper()
 	const week = 7 * 24 * 3600 * second
-	for len(f.state.tasks) > 0 {
+	for len(f.state.tasks.byID) > 0 {
 		if f.state.Clock > week {
-			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks), f.state.Memory().Used, f.state.Memory().Max)
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks.byID), f.state.Memory().Used, f.state.Memory().Max)
 		}
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())

@@ -90,14 +90,14 @@ func (s *State) waitOfReport(t *TaskRecord, c *Complete, children []*Submit) *me
 	if s.Level < ownStocks {
 		mustWait = s.outgrewMemory(t, children, namespaces)
 	} else {
-		id, mustWait = s.largeBacklogOfReport(t, s.withoutMovedTimers(t, children), namespaces)
+		id, mustWait = s.largeBacklogOfReport(t, s.retention.withoutMovedTimers(t, children), namespaces)
 	}
 	if !mustWait {
 		return nil
 	}
 	bytes := namespaces * namespaceMemory
 	for _, child := range children {
-		bytes += s.sketch(child, t).footprint() + min(len(child.Body), separateBodyBytes)
+		bytes += s.deployments.sketch(child, t, s.moment()).footprint() + min(len(child.Body), separateBodyBytes)
 	}
 	return &memoryWait{backlog: new(id), bytes: uint64(bytes)}
 }
@@ -152,7 +152,7 @@ func (s *State) endMemoryWaits(previous int64) {
 		for free := s.freeFor(l.backlog); free > 0 && len(l.tasks) > 0 && s.mayDo(releasing); {
 			t := l.tasks[0].task
 			free = bytesBelow(free, t.memoryWait.bytes)
-			s.spend(releasing, t)
+			s.entry.spend(releasing, t)
 			s.memory.waits.remove(t)
 			s.touch(t)
 			if t.inBackoff(s.due()) {

@@ -55,17 +55,17 @@ func (d *namespaceStore) lostWith(w *Worker, tasks []*TaskRecord, level uint64) 
 
 // preferHolder returns the worker for the first task of a namespace. chosen is the choice of the placement.
 // n and chosen can be nil.
-func (s *State) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placement.Worker, prefer placement.Preference) *placement.Worker {
+func (d *namespaceStore) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
 	h := prefer.Holder
 	wouldMove := chosen != nil && h != nil && h != chosen
-	if s.Level < stayingNamespaces || !wouldMove || n.Bytes < s.namespaces.largeBytes {
+	if level < stayingNamespaces || !wouldMove || n.Bytes < d.largeBytes {
 		return chosen
 	}
 	hasWaited := t.Attempt >= t.Failures+maxStays
 	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !h.CanQueue(&t.placing, maxAhead) {
 		return chosen
 	}
-	if s.namespaces.spreadingPays(n, t.placing.Pool(), h.Owner.(*Worker), chosen.Owner.(*Worker)) {
+	if d.spreadingPays(n, t.placing.Pool(), h.Owner.(*Worker), chosen.Owner.(*Worker)) {
 		return chosen
 	}
 	return h
@@ -127,16 +127,16 @@ func (d *namespaceStore) countLarge(n *NamespaceRecord) {
 const earlyWorkers = "(early workers)"
 
 // cannotLoad reports whether a task uses a namespace with a variable that is too large for the release of a worker.
-func (s *State) cannotLoad(w *Worker, t *TaskRecord) bool {
-	if s.Level < LargeVariables || w.Node != "" || w.ServesHandlers() {
+func (d *namespaceStore) cannotLoad(w *Worker, t *TaskRecord, level uint64) bool {
+	if level < LargeVariables || w.Node != "" || w.ServesHandlers() {
 		return false
 	}
 	tooLarge := func(name string) (found bool) {
-		n := s.namespaces.get(name)
+		n := d.get(name)
 		if n == nil || n.ChunkedBytes <= earlyVariableBytes || slices.Contains(w.Has, kinds.LevelCapability(LargeVariables)) {
 			return false
 		}
-		s.namespaces.eachItem(name, 0, func(it Item, _ uint64) { found = found || it.size() > earlyVariableBytes })
+		d.eachItem(name, 0, func(it Item, _ uint64) { found = found || it.size() > earlyVariableBytes })
 		return found
 	}
 	return tooLarge(t.Namespace) || slices.ContainsFunc(t.Options.ImportNames(), tooLarge)

@@ -94,7 +94,7 @@ func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 			for _, i := range rnd.Perm(8) {
 				b.start(fmt.Sprint("n", i))
 			}
-			for len(b.state.tasks) > 0 {
+			for len(b.state.tasks.byID) > 0 {
 				running := b.state.live.where(func(x *TaskRecord) bool { return x.State == Running })
 				x := running[rnd.IntN(len(running))]
 				b.state.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: Success, Duration: took})

@@ -31,10 +31,10 @@ func (s *State) OpenRequests(namespace string, isVisible func(reply *TaskRecord)
 
 // requestList describes the open requests of a namespace for the remark of a task, or returns "".
 func (s *State) requestList(t *TaskRecord, namespace string) string {
-	if s.Level < reportedRequests || s.ties().count(namespace) == 0 {
+	if s.Level < reportedRequests || s.retention.ties().count(namespace) == 0 {
 		return ""
 	}
-	return kinds.RequestList(s.OpenRequests(namespace, func(reply *TaskRecord) bool { return s.reaches(t, reply) }))
+	return kinds.RequestList(s.OpenRequests(namespace, func(reply *TaskRecord) bool { return s.access.reaches(t, reply, s.moment()) }))
 }
 
 // remarkOnEndedRequests names the open requests of a namespace that a task is about to remove.
@@ -78,7 +78,7 @@ func (s *State) remarkOnUndoneReplies(t *TaskRecord) {
 	}
 	for v := n.Version; v > restored; v-- {
 		switch maker := s.Task(s.namespaces.undoOf(t.Namespace, v).task); {
-		case maker == nil || !s.reaches(t, maker):
+		case maker == nil || !s.access.reaches(t, maker, s.moment()):
 			inDoubt = true
 		case maker.Source() == source.Reply:
 			t.addRemark("the restore undoes the reply to request %s, which does not come again", kinds.RequestTitle(maker.tie().request, maker.Method()))

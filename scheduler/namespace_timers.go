@@ -59,7 +59,7 @@ func (s *State) Timers(namespace string) []*TaskRecord {
 // pendingIn returns the wanted messages and timers of a namespace, without those that are being cancelled.
 func (s *State) pendingIn(namespace string, isWanted func(*TaskRecord) bool) []*TaskRecord {
 	list := slices.DeleteFunc(slices.Concat(s.messages[namespace], s.otherTimers[namespace]), func(t *TaskRecord) bool {
-		return !isWanted(t) || t.Cancelling || s.cancellationOf(t) != nil
+		return !isWanted(t) || t.Cancelling || s.pending.cancellationOf(t) != nil
 	})
 	slices.SortFunc(list, func(a, b *TaskRecord) int {
 		return cmp.Or(cmp.Compare(a.NotBefore, b.NotBefore), cmp.Compare(a.Order, b.Order))
@@ -93,19 +93,19 @@ func (t *TaskRecord) addRemark(format string, args ...any) {
 }
 
 // reaches reports whether the token of a task applies to another task.
-func (s *State) reaches(t, other *TaskRecord) bool {
+func (a *accessControl) reaches(t, other *TaskRecord, at moment) bool {
 	if t.By == "" {
 		return true
 	}
-	token, r := s.access.tokenOfWork(t.By, s.Clock, s.Level)
+	token, r := a.tokenOfWork(t.By, at.now, at.level)
 	return r.Code == OK && token.CoversTask(other).Code == OK
 }
 
 // timerList counts timers, and names the first ones to which the token of a task applies.
-func (s *State) timerList(t *TaskRecord, timers []*TaskRecord) string {
+func (a *accessControl) timerList(t *TaskRecord, timers []*TaskRecord, at moment) string {
 	var titles []string
 	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
-		if s.reaches(t, x) {
+		if a.reaches(t, x, at) {
 			titles = append(titles, kinds.TimerTitle(x.ID, x.Method()))
 		}
 	}
@@ -122,7 +122,7 @@ func (s *State) remarkOnRemoval(t *TaskRecord, namespace string) {
 		return x != t && x.IsTimerOfNamespace() && !isCancelledNext
 	})
 	if len(left) > 0 {
-		t.addRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless "farm task cancel" ends it`, namespace, s.timerList(t, left))
+		t.addRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless "farm task cancel" ends it`, namespace, s.access.timerList(t, left, s.moment()))
 	}
 }
 
@@ -135,12 +135,12 @@ func (s *State) remarkOnContent(t *TaskRecord) {
 	if t.Kind == Fork {
 		original := wire.NewReader(t.Body).String()
 		if lacked := s.Timers(original); len(lacked) > 0 {
-			t.addRemark("the copy %s lacks the timers of %s, which has %s", t.Namespace, original, s.timerList(t, lacked))
+			t.addRemark("the copy %s lacks the timers of %s, which has %s", t.Namespace, original, s.access.timerList(t, lacked, s.moment()))
 		}
 	}
 	switch own := s.Timers(t.Namespace); {
 	case len(own) > 0:
-		t.addRemark("%s has other content now, but keeps its %s", t.Namespace, s.timerList(t, own))
+		t.addRemark("%s has other content now, but keeps its %s", t.Namespace, s.access.timerList(t, own, s.moment()))
 	case t.Kind == Restore && s.DeploymentOf(t.Namespace) != nil:
 		t.addRemark("%s has no timer, and a restore brings none back", t.Namespace)
 	}
@@ -155,14 +155,14 @@ func (s *State) drop(n *NamespaceRecord, t *TaskRecord) Result {
 		return Result{Code: OK}
 	}
 	ending := s.pendingIn(n.Name, (*TaskRecord).endsWithTimers)
-	if slices.ContainsFunc(ending, func(x *TaskRecord) bool { return !s.reaches(t, x) }) {
+	if slices.ContainsFunc(ending, func(x *TaskRecord) bool { return !s.access.reaches(t, x, s.moment()) }) {
 		return refuse(Denied, "token %s does not apply to all timers of %s: use a token for their queues", t.By, n.Name)
 	}
 	if timers := s.Timers(n.Name); len(timers) > 0 {
-		t.addRemark("the removal of %s has cancelled %s", n.Name, s.timerList(t, timers))
+		t.addRemark("the removal of %s has cancelled %s", n.Name, s.access.timerList(t, timers, s.moment()))
 	}
 	s.remarkOnEndedRequests(t, n.Name)
-	s.ties().clear(n.Name)                                                              // their live tasks are among its own messages
+	s.retention.ties().clear(n.Name)                                                    // their live tasks are among its own messages
 	s.cancelCalls(pendingEvent{name: n.Name, remover: t.ID, state: withTimers}, ending) // the Drop is first in the line, so none of them starts
 	s.clearNamespace(n, t)
 	return Result{Code: OK}

@@ -95,7 +95,7 @@ func TestRemovalCancelsTimersInPortions(t *testing.T) {
 	}
 	timers := s.state.Timers("acct-1")
 	s.state.Advance(s.state.Clock + 1)
-	s.state.entry.spent[cancelling] = s.state.portion()
+	s.state.entry.spent[cancelling] = s.state.memory.portion()
 	s.want(OK, s.web, cancellingDrop())
 	s.wantState("change", Succeeded)
 	s.wantState("cell", Queued)

@@ -166,14 +166,15 @@ func (s *State) continueRemovals() {
 // reviewRemovals records whether the next entry of a paused farm must continue a removal.
 func (s *State) reviewRemovals() {
 	isDropFirst := func(t *TaskRecord) bool { return t.Kind == Drop && s.Head(t.Home()) == t }
-	jobsRemain := len(s.removals) > 0 || slices.ContainsFunc(s.OpenJobs(), s.cancelsInPortions)
+	stillCancels := func(j *Job) bool { return j.cancelsInPortions(s.Level) }
+	jobsRemain := len(s.removals) > 0 || slices.ContainsFunc(s.OpenJobs(), stillCancels)
 	namespacesRemain := len(s.pending.cancelled.list) > 0 || slices.ContainsFunc(s.pending.turns, isDropFirst)
 	s.setPause(farmPause{on: true, removing: jobsRemain || namespacesRemain || s.steps.firstEnding() != nil})
 }
 
 // cancelsInPortions reports whether later entries must cancel tasks of a job, or drop its results.
-func (s *State) cancelsInPortions(j *Job) bool {
-	return j.Stop.sweepFrom != 0 || j.dropsResults(s.Level)
+func (j *Job) cancelsInPortions(level uint64) bool {
+	return j.Stop.sweepFrom != 0 || j.dropsResults(level)
 }
 
 // firstEnding returns the oldest step whose tasks are being removed, or nil.

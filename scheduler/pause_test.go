@@ -103,7 +103,7 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 		g, _ := randomBackup(t)
 		backup := g.s.settled()
 		s := restoreAt(t, backup, g.s.Today()+rapid.Int64Range(0, 2*Retention).Draw(t, "gap"), true)
-		for id, x := range g.s.tasks {
+		for id, x := range g.s.tasks.byID {
 			if now := s.Task(id); x.State == Queued && !x.Cancelling && now.State != Queued {
 				t.Fatalf("the restore has changed task %s to %+v", id, now)
 			}
@@ -124,7 +124,7 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 		if s.catchUp() < 0 || afterOutage.catchUp() < 0 {
 			t.Fatal("the leader spins")
 		}
-		if got, want := slices.Sorted(maps.Keys(s.tasks)), slices.Sorted(maps.Keys(afterOutage.tasks)); !slices.Equal(got, want) {
+		if got, want := slices.Sorted(maps.Keys(s.tasks.byID)), slices.Sorted(maps.Keys(afterOutage.tasks.byID)); !slices.Equal(got, want) {
 			t.Fatalf("after the pause the live tasks are %q, and after an outage %q", got, want)
 		}
 	})
@@ -241,8 +241,8 @@ func TestRemovalsInAPause(t *testing.T) {
 	removeInPortions(&ChangeStep{ID: "l", Change: RemoveStep})
 	s.do(drop)
 	s.wantState("drop", Succeeded)
-	if len(s.state.tasks) > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
-		t.Errorf("the removals have left something, such as the tasks %v", s.state.tasks)
+	if len(s.state.tasks.byID) > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
+		t.Errorf("the removals have left something, such as the tasks %v", s.state.tasks.byID)
 	}
 }
 
@@ -272,8 +272,8 @@ func TestLoopRestsInAPause(t *testing.T) {
 	}
 	s.restorePaused()
 	s.wait(Retention)
-	if len(s.state.tasks) > 0 || s.state.NextDeadline() != 0 {
-		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", s.state.tasks, s.state.NextDeadline())
+	if len(s.state.tasks.byID) > 0 || s.state.NextDeadline() != 0 {
+		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", s.state.tasks.byID, s.state.NextDeadline())
 	}
 	s.do(&EndPause{})
 	s.runHeads()

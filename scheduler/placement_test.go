@@ -18,7 +18,7 @@ func checkWorkers(s *State) error {
 	for _, w := range s.workers.list {
 		load := 0
 		for _, t := range w.tasks {
-			if t.State != Running || s.tasks[t.ID] != t || !w.has(t) {
+			if t.State != Running || s.tasks.byID[t.ID] != t || !w.has(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
 			if n := s.namespaces.get(t.Home()); n == nil && t.behindIn() == nil || n != nil && n.tasks[0] == t {
@@ -60,7 +60,7 @@ func sharesLimitWithRequirement(s *State, t *TaskRecord) bool {
 		otherName, otherKey := namesOf(x)
 		inQueue := otherName == name && q.Limits != placement.Limits{}
 		inKey := otherName == name && key != "" && otherKey == key && q.KeyLimits != placement.Limits{}
-		inJob := t.Job != "" && x.Job == t.Job && s.jobs[t.Job].Concurrency > 0
+		inJob := t.Job != "" && x.Job == t.Job && s.jobs.open[t.Job].Concurrency > 0
 		return x != t && x.Requirements() != nil && (inQueue || inKey || inJob)
 	})
 }
@@ -84,7 +84,7 @@ func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
 // checkNeeds checks that the placement knows the needs of exactly the live tasks that need a worker.
 func checkNeeds(s *State) error {
 	sets := map[string]bool{"[]": true}
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		if t.placing.Joined() != (t.Kind == Run) {
 			return fmt.Errorf("task %s has joined the placement: %v", t.ID, t.placing.Joined())
 		}
@@ -134,7 +134,7 @@ func fitting(w *Worker, t *TaskRecord) bool {
 // limits allow it.
 func checkReady(s *State) error {
 	want := 0
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		if t.Home() == "" && t.State == Queued && !t.awaiting && !t.Blocked() && !t.stranded && !t.Granted() && t.behindIn() == nil && !s.isDelayed(t) {
 			want++
 		}

@@ -54,24 +54,24 @@ type portionUse struct {
 }
 
 // portion returns the bytes after which an entry stops a chore.
-func (s *State) portion() uint64 {
-	if s.memory.limit.Bytes == 0 {
+func (m *memoryAccount) portion() uint64 {
+	if m.limit.Bytes == 0 {
 		return maxPortion
 	}
-	return min(s.memory.limit.Bytes/portionPart+1, maxPortion)
+	return min(m.limit.Bytes/portionPart+1, maxPortion)
 }
 
 // mayDo reports whether the current entry can go on with a chore.
 func (s *State) mayDo(c chore) bool {
-	return s.Level < portions || (s.entry.spent[c] < s.portion() && !s.pause.putsOff(c))
+	return s.Level < portions || (s.entry.spent[c] < s.memory.portion() && !s.pause.putsOff(c))
 }
 
 // spend counts a task for the portion of a chore. A step that resumes a failed task stores its
 // outcome again.
-func (s *State) spend(c chore, t *TaskRecord) {
-	s.entry.spent[c] += uint64(t.footprint())
+func (u *portionUse) spend(c chore, t *TaskRecord) {
+	u.spent[c] += uint64(t.footprint())
 	if c == stepping {
-		s.entry.spent[c] += uint64(len(t.Outcome))
+		u.spent[c] += uint64(len(t.Outcome))
 	}
 }
 
@@ -81,9 +81,9 @@ func (s *State) mustHold(t *TaskRecord) bool {
 	if s.Level < portions {
 		return false
 	}
-	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
+	isDoomed := t.Cancelling || s.isOverdue(t) || s.jobs.awaitsSweep(t) || s.pending.cancellationOf(t) != nil
 	followsWake := s.pending.wakesIn(t) && !s.pause.on // a removal cannot wait for the end of a pause
-	return isDoomed || s.steps.isEnding(t) || followsWake || s.readsCommitting(t)
+	return isDoomed || s.steps.isEnding(t) || followsWake || s.steps.readsCommitting(t)
 }
 
 // Below the level revokedCancellations, a task that is being cancelled can return to its queue.
@@ -118,7 +118,7 @@ func (s *State) skip(t *TaskRecord) {
 func (s *State) runningWhere(selects func(*TaskRecord) bool) (list []*TaskRecord) {
 	for _, w := range s.workers.list {
 		for _, t := range w.tasks {
-			if selects(t) && s.tasks[t.ID] == t { // a second attempt is a copy
+			if selects(t) && s.tasks.byID[t.ID] == t { // a second attempt is a copy
 				list = append(list, t)
 			}
 		}
@@ -138,7 +138,7 @@ func (s *State) takesTurn(t *TaskRecord) bool {
 		return false
 	}
 	if !isNew {
-		s.spend(turning, t)
+		s.entry.spend(turning, t)
 	}
 	return true
 }

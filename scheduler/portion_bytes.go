@@ -63,7 +63,7 @@ func (s *State) exceedsEntry(c *Complete, n *NamespaceRecord) bool {
 			add(s.namespaces.getOrEmpty(a.Writes[i].Namespace), &a.Writes[i].Delta)
 		}
 	}
-	return removes || replaced > 2*own+s.portion()/lightPart
+	return removes || replaced > 2*own+s.memory.portion()/lightPart
 }
 
 // postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
@@ -80,10 +80,10 @@ func (s *State) postponeReport(t *TaskRecord) Result {
 func (t *TaskRecord) isPostponed() bool { return t.Options != nil && t.Options.postponed }
 
 // followsPostponed reports whether a running task is in a line whose first report must come again.
-func (s *State) followsPostponed(t *TaskRecord) bool {
+func (d *namespaceStore) followsPostponed(t *TaskRecord) bool {
 	n := t.behindIn()
 	if t.Home() != "" {
-		n = s.namespaces.get(t.Home())
+		n = d.get(t.Home())
 	}
 	if n == nil {
 		return false
@@ -125,15 +125,15 @@ func (s *State) historyFits(t *TaskRecord, a *Access) bool {
 // historyBudget returns the bytes of replaced values that a transaction can keep. The account counts
 // twice, because of its garbage.
 func (s *State) historyBudget() uint64 {
-	free := bytesBelow(s.nodeMemory(), baseMemory+2*s.memoryUsed())
+	free := bytesBelow(s.memory.nodeMemory(s.Level), baseMemory+2*s.memoryUsed())
 	return max(free/storedCopies, MaxWholeBytes)
 }
 
 // nodeMemory returns all the memory of the smallest node. It inverts the rule by which the leader
 // sets the limit: a fifth of that memory, or half of it beyond 448 MiB.
-func (s *State) nodeMemory() uint64 {
-	limit := s.memory.limit.Bytes
-	if s.Level < weighedChanges || limit == 0 {
+func (m *memoryAccount) nodeMemory(level uint64) uint64 {
+	limit := m.limit.Bytes
+	if level < weighedChanges || limit == 0 {
 		return math.MaxUint64
 	}
 	return 2*limit + min(3*limit, 448<<20)
@@ -161,7 +161,7 @@ func (s *State) removalsFit(a *Access) Result {
 			items += s.namespaces.getOrEmpty(w.Namespace).Items
 		}
 	}
-	if most := max(s.nodeMemory(), baseMemory) / recordBytes; items > most {
+	if most := max(s.memory.nodeMemory(s.Level), baseMemory) / recordBytes; items > most {
 		return refuse(Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.limit.Node, most)
 	}
 	return Result{Code: OK}

@@ -20,24 +20,24 @@ func (s *State) makeWayFor(c *Submit) {
 	first := s.deadlines.first()
 	someAreOverdue := first != nil && s.isOverdue(first)
 	if u := c.Options.unique(); u != nil && (someAreOverdue || s.pending.remains()) {
-		if owner := s.tasks[s.UniqueHolder(u.Key)]; owner != nil { // the submission would be lost as its duplicate
+		if owner := s.tasks.byID[s.UniqueHolder(u.Key)]; owner != nil { // the submission would be lost as its duplicate
 			s.endIfDoomed(owner)
 		}
 	}
 	timersAreBehind := s.pending.lag > 0 || s.pending.redating.by != 0
 	if timersAreBehind && c.Delay == 0 && s.mayDo(hastening) {
-		s.startTimersAhead(s.sketch(c, nil))
+		s.startTimersAhead(s.deployments.sketch(c, nil, s.moment()))
 	}
 }
 
 // endIfDoomed ends a queued task that a later entry would end, and reports whether it did.
 func (s *State) endIfDoomed(t *TaskRecord) bool {
-	switch cancellation := s.cancellationOf(t); {
+	switch cancellation := s.pending.cancellationOf(t); {
 	case s.Level < portions || t.State != Queued:
 		return false
 	case cancellation != nil:
 		s.cancelCall(t, cancellation)
-	case s.awaitsSweep(t):
+	case s.jobs.awaitsSweep(t):
 		s.cancelTask(t)
 	case s.isOverdue(t):
 		s.failAtDeadline(t)
@@ -63,7 +63,7 @@ func (s *State) startTimersAhead(t *TaskRecord) {
 	})
 	for _, x := range due {
 		if x.isDelayed() && s.mayDo(hastening) { // it can be in the list twice
-			s.spend(hastening, x)
+			s.entry.spend(hastening, x)
 			s.endBackoff(x)
 		}
 	}

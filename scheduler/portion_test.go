@@ -26,10 +26,10 @@ func (s *State) useUpPortions() {
 
 // checkDoomed checks that no worker has a task whose end only waits for its portion.
 func checkDoomed(s *State) error {
-	for id, t := range s.tasks {
-		j := s.jobs[t.Job]
+	for id, t := range s.tasks.byID {
+		j := s.jobs.open[t.Job]
 		missedCancel := j != nil && j.Cancelled && !t.Cancelling
-		isDoomed := s.isOverdue(t) || s.cancellationOf(t) != nil || missedCancel
+		isDoomed := s.isOverdue(t) || s.pending.cancellationOf(t) != nil || missedCancel
 		if s.Level >= portions && t.State == Running && isDoomed {
 			return fmt.Errorf("task %s runs although it must end", id)
 		}
@@ -210,8 +210,8 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 		f.report(Success)
 	}
 	recordTurns()
-	if len(f.state.tasks)+len(f.state.jobs) > 0 || f.state.hasPendingChanges() {
-		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks), len(f.state.jobs))
+	if len(f.state.tasks.byID)+len(f.state.jobs.open) > 0 || f.state.hasPendingChanges() {
+		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks.byID), len(f.state.jobs.open))
 	}
 	for i := range crowdSize {
 		x := f.state.Task(fmt.Sprint("t", i))
@@ -373,7 +373,7 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 func TestCancelledTaskOfEarlyLevelHoldsNoQueue(t *testing.T) {
 	f := smallFarm{mustLoad(plainRecords{}), t}
 	f.must(&Submit{ID: "old", Kind: Run})
-	f.state.tasks["old"].Cancelling = true
+	f.state.tasks.byID["old"].Cancelling = true
 	f.must(&RaiseLevel{NewestLevel}, &Submit{ID: "next", Kind: Run}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	if old, next := f.state.Task("old").State, f.state.Task("next").State; old != Cancelled || next != Running {
 		t.Errorf("the tasks are %s and %s, want cancelled and running", old, next)

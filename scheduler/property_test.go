@@ -85,7 +85,7 @@ func (h *history) record(s *State, c Command, effects []Effect) error {
 			return fmt.Errorf("task %s ended twice", t.ID)
 		}
 		h.ended[t.ID] = true
-		if !t.State.Final() || s.tasks[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
+		if !t.State.Final() || s.tasks.byID[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
 			return fmt.Errorf("task %s ended as %s, but not everywhere", t.ID, t.State)
 		}
 		if err := h.follow(t, c); err != nil {
@@ -165,7 +165,7 @@ func (h *history) check(s *State) error {
 
 func checkTasks(s *State) error {
 	running := 0
-	for id, t := range s.tasks {
+	for id, t := range s.tasks.byID {
 		places := 0
 		n := s.namespaces.get(t.Home())
 		if (n == nil) != (t.Home() == "") {
@@ -222,13 +222,13 @@ func checkLive(s *State) error {
 		last = e.order
 		if t := e.task; t != nil {
 			n++
-			if s.tasks[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
+			if s.tasks.byID[t.ID] != t || int(t.liveIndex) != i || t.Order != e.order {
 				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
 			}
 		}
 	}
-	if n != len(s.tasks) || len(s.live.entries)-n != s.live.gaps {
-		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks), n)
+	if n != len(s.tasks.byID) || len(s.live.entries)-n != s.live.gaps {
+		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks.byID), n)
 	}
 	return nil
 }

@@ -11,18 +11,7 @@ import (
 )
 
 // Task returns a live or finished task, or nil. The caller must not change it.
-func (s *State) Task(id string) *TaskRecord { return findTask(s.tasks, s.rec, id) }
-
-func findTask(live map[string]*TaskRecord, records Records, id string) *TaskRecord {
-	if t := live[id]; t != nil {
-		return t
-	}
-	rec := records.Get("t/" + id)
-	if rec == nil {
-		return nil
-	}
-	return mustTask(rec).in(records)
-}
+func (s *State) Task(id string) *TaskRecord { return s.tasks.find(id) }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
 // that prefix, it only looks at the one with the first ID.
@@ -56,22 +45,7 @@ func mustTask(rec []byte) *TaskRecord {
 }
 
 // Job returns an open or finished job, or nil. The caller must not change it.
-func (s *State) Job(id string) *Job { return findJob(s.jobs, s.rec, id) }
-
-func findJob(open map[string]*Job, records Records, id string) *Job {
-	if j := open[id]; j != nil {
-		return j
-	}
-	rec := records.Get("h/" + id)
-	if rec == nil {
-		return nil
-	}
-	j, err := decodeJob(rec)
-	if err != nil {
-		panic("scheduler: finished job: " + err.Error())
-	}
-	return j
-}
+func (s *State) Job(id string) *Job { return s.jobs.find(id) }
 
 // Workers returns the workers by ID.
 func (s *State) Workers() []*Worker { return s.workers.list }
@@ -85,7 +59,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
 	run := uint64(s.workers.running - s.secondAttempts)
-	return Counts{uint64(len(s.tasks)) - run, run, s.Succeeded, s.Failed, s.Cancelled}
+	return Counts{uint64(len(s.tasks.byID)) - run, run, s.Succeeded, s.Failed, s.Cancelled}
 }
 
 // Now returns the log time in unix nanoseconds.
@@ -99,7 +73,7 @@ func (s *State) Live(ns, job string, limit int) []*TaskRecord {
 }
 
 // IsLive reports whether a task exists and is not final.
-func (s *State) IsLive(id string) bool { return s.tasks[id] != nil }
+func (s *State) IsLive(id string) bool { return s.tasks.byID[id] != nil }
 
 // Finished returns up to limit finished tasks, the newest first. It filters them like Live.
 func (s *State) Finished(ns, job string, limit int) []*TaskRecord {

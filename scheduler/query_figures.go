@@ -99,7 +99,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		list = append(list, memory)
 	}
 	return append(list, queueTasks, queueKeys,
-		Usage("tasks", len(s.tasks), maxLive(s.Level)),
+		Usage("tasks", len(s.tasks.byID), maxLive(s.Level)),
 		Usage("queues", len(p.Queues()), MaxQueues),
 		Usage("keys", p.Keys(), maxKeys(s.Level)),
 		Usage("unique_keys", s.uniqueKeys.held, maxUniques(s.Level)),
@@ -111,7 +111,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("file_bytes", s.blobs.files.bytes, MaxFileBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),
 		Usage("checkpoint_bytes", s.checkpoints.bytes, MaxTotalCheckpointBytes),
-		Usage("jobs", len(s.jobs), MaxJobs),
+		Usage("jobs", len(s.jobs.open), MaxJobs),
 		Usage("schedules", len(s.schedules.byName), MaxSchedules),
 		Usage("workers", len(s.workers.list), maxWorkers(s.Level)),
 		Usage("tokens", len(s.access.tokens.byID), MaxTokens),

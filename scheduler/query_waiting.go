@@ -25,9 +25,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case t.Granted():
 		return "the commit of its client, for which it holds its namespaces"
 	case t.isWithheld():
-		return s.describeWithheld(t)
+		return s.steps.describeWithheld(t)
 	case t.isLatecomer():
-		return s.describeLatecomer(t)
+		return s.latecomers.describeLatecomer(t, &s.steps)
 	case t.awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.tie().request
 	case t.awaiting:
@@ -41,9 +41,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case s.full != "" && t.Kind == Run:
 		return "free disk space: " + s.full
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID && n.tasks[0].IsTransaction():
-		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + s.describePause(n, t)
+		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first" + n.describePause(t, s.placement)
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
-		return "its turn in namespace " + n.Name + s.describePause(n, t)
+		return "its turn in namespace " + n.Name + n.describePause(t, s.placement)
 	case !t.placing.Joined() && s.pending.remains():
 		return "its turn, after a change of many other tasks"
 	case !t.placing.Joined():
@@ -58,11 +58,11 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 
 // describePause returns the end of the reason why a task waits in the line, if the next task to
 // start is another one whose queue is paused. Otherwise it returns "".
-func (s *State) describePause(n *NamespaceRecord, t *TaskRecord) string {
+func (n *NamespaceRecord) describePause(t *TaskRecord, p *placement.Placement) string {
 	for _, next := range n.tasks[n.running:] {
 		switch {
 		case next.State == Running: // a transaction
-		case next.ID != t.ID && next.placing.Joined() && s.placement.Obstacle(&next.placing) == placement.Paused:
+		case next.ID != t.ID && next.placing.Joined() && p.Obstacle(&next.placing) == placement.Paused:
 			return ", behind task " + next.ID + " of queue " + next.Options.queue() + ", which is paused"
 		default:
 			return ""

@@ -116,7 +116,7 @@ func (s *State) keyStates(name string) []placement.KeyState {
 
 // countRunningTasks counts the running tasks of a queue, or of a key.
 func (s *State) countRunningTasks(name, key string) (n int) {
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		q, k := namesOf(t)
 		if t.State == Running && q == name && (key == "" || k == key) {
 			n++
@@ -160,7 +160,7 @@ func (s *State) canStart(t *TaskRecord) bool {
 			held, _ = s.held(q.KeyLimits, k.Next, name, key)
 		}
 	}
-	if j := s.jobs[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
+	if j := s.jobs.open[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
 		running := s.live.where(func(o *TaskRecord) bool {
 			return o.Job == t.Job && o.FoldOf == "" && (o.State == Running || o.placing.HasClaim())
 		})
@@ -263,7 +263,7 @@ func (f *flow) check(s *State) error {
 		}
 		return is[name]
 	}
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		if t.Kind != Run {
 			continue
 		}
@@ -347,18 +347,18 @@ func (f *flow) check(s *State) error {
 
 // checkUnique checks that the right task holds each unique key.
 func (f *flow) checkUnique(s *State) error {
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		f.recordPassedKey(s, t)
 	}
 	for key, h := range f.owners {
 		u := h.task.Options.Unique
 		begun := u.While == WhileQueued && f.first[h.task.ID]
-		released := u.While == WhilePeriod || s.tasks[h.task.ID] == nil || begun
+		released := u.While == WhilePeriod || s.tasks.byID[h.task.ID] == nil || begun
 		if released && h.until <= s.Clock {
 			delete(f.owners, key)
 		}
 	}
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		u := t.Options.unique()
 		if u == nil || u.While == WhileQueued && f.first[t.ID] || u.While == WhilePeriod && t.Submitted+u.Period <= s.Clock {
 			continue
@@ -520,14 +520,14 @@ func TestManyKeys(t *testing.T) {
 	submitted(t, s, Submit{ID: "more", Options: &TaskOptions{Queue: "q", Key: "7"}}, OK, "")
 	s.Step(&Cancel{ID: fmt.Sprint("t", keys-1)})
 	submitted(t, s, Submit{ID: "another", Options: &TaskOptions{Queue: "q", Key: "another"}}, OK, "")
-	for id := range s.tasks {
+	for id := range s.tasks.byID {
 		s.Step(&Cancel{ID: id})
 	}
 	for _, x := range s.Assigned("w") {
 		s.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Stopped})
 	}
-	if left := s.placement.Keys() - (MaxKeys - keys); left != 0 || len(s.tasks) != 0 {
-		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks))
+	if left := s.placement.Keys() - (MaxKeys - keys); left != 0 || len(s.tasks.byID) != 0 {
+		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks.byID))
 	}
 }
 

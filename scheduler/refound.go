@@ -44,10 +44,10 @@ func (s *State) Refound(c *Refounding) error {
 		s.beginPause()
 	}
 	s.setFull(&SetFull{})
-	s.setMemory(&SetMemory{})
+	s.memory.setMemory(&SetMemory{}, s.rec, s.Level)
 	running := s.live.where(func(t *TaskRecord) bool { return t.State == Running })
 	s.forgetNodes()
-	s.Advance(s.logTime(c.Now))
+	s.Advance(s.moment().logTime(c.Now))
 	if c.FailRunning {
 		s.failInterrupted(running)
 	}

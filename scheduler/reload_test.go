@@ -29,9 +29,9 @@ func TestCapacityAfterSuspect(t *testing.T) {
 	s.Step(&RaiseLevel{Level: NewestLevel})
 	s.Step(&Submit{ID: "old", Namespace: "n", Kind: Run})
 	s.Step(&Submit{ID: "suspect", Namespace: "n", Kind: Run})
-	s.tasks["suspect"].Losses = SuspectLosses
-	s.tasks["suspect"].options().Deadline = second
-	s.deadlines.add(s.tasks["suspect"])
+	s.tasks.byID["suspect"].Losses = SuspectLosses
+	s.tasks.byID["suspect"].options().Deadline = second
+	s.deadlines.add(s.tasks.byID["suspect"])
 	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	s.Step(&Submit{ID: "next", Kind: Run})
 	s.Effects()

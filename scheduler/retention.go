@@ -37,10 +37,10 @@ type retentionStore struct {
 	unfinished  unfinishedTasks
 }
 
-// liveWork has the maps of State that tell whether a finished task is still needed. retentionStore only reads them.
+// liveWork has the parts of State that tell whether a finished task is still needed. retentionStore only reads them.
 type liveWork struct {
-	tasks      map[string]*TaskRecord
-	jobs       map[string]*Job
+	tasks      taskTable
+	jobs       *jobTable
 	unfolded   map[string]bool
 	folds      map[string]int // see liveList.folds
 	dependents map[string]int // see dependencies.count
@@ -69,9 +69,9 @@ func (r *retentionStore) settle() {
 	r.shelves.settle()
 }
 
-func (r *retentionStore) task(id string) *TaskRecord { return findTask(r.live.tasks, r.rec, id) }
+func (r *retentionStore) task(id string) *TaskRecord { return r.live.tasks.find(id) }
 
-func (r *retentionStore) job(id string) *Job { return findJob(r.live.jobs, r.rec, id) }
+func (r *retentionStore) job(id string) *Job { return r.live.jobs.find(id) }
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
 func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {

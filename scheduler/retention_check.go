@@ -41,7 +41,7 @@ func (r *retentionStore) check(each eachRecord) {
 	})
 	each(jobKeepPrefix, func(key string, b []byte) error {
 		job := key[len(jobKeepPrefix):]
-		if r.live.jobs[job] == nil && r.rec.Get("h/"+job) == nil {
+		if r.live.jobs.open[job] == nil && r.rec.Get("h/"+job) == nil {
 			return errors.New("the job does not exist")
 		}
 		_, err := readNumber(b)

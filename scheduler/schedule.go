@@ -270,7 +270,7 @@ func (l *scheduleList) remove(x *Schedule) {
 func (s *State) putSchedule(c *PutSchedule) Result {
 	old := s.schedules.byName[c.Name]
 	switch r := s.scheduleAllowed(c, old); {
-	case r.Code == Duplicate && old != nil && s.takesOverSchedule(old):
+	case r.Code == Duplicate && old != nil && s.access.takesOverSchedule(old, s.moment()):
 		s.giveSchedule(old, s.access.actor)
 		return Result{Code: OK}
 	case r.Code != OK:
@@ -316,7 +316,7 @@ func (s *State) scheduleAllowed(c *PutSchedule, old *Schedule) Result {
 	}
 	try := *t
 	try.ID = c.Name
-	return firstRefusal(s.ownCodeAllowed(t), s.submitAllowed(s.withProgram(&try, nil), nil, nil))
+	return firstRefusal(s.deployments.ownCodeAllowed(t), s.submitAllowed(s.withProgram(&try, nil), nil, nil))
 }
 
 // same reports whether a command describes the existing schedule.
@@ -340,7 +340,7 @@ func (s *State) changeSchedule(c *ChangeSchedule) Result {
 		x.Paused = c.Change == Pause
 		if !x.Paused {
 			x.Next = max(c.Next, x.Last+1)
-			x.Task = s.startedTask(x)
+			x.Task = s.access.startedTask(x, s.Level)
 		}
 		s.schedules.put(x)
 	case Remove:
@@ -366,7 +366,7 @@ func (s *State) handOver(x *Schedule, token string) Result {
 	if r := s.Permits(token, x.Task); r.Code != OK {
 		return refuse(Conflict, "the new token could not submit the task: %s", r.Detail)
 	}
-	task := s.handedTask(x, token)
+	task := s.access.handedTask(x, token, s.Level)
 	if x.By == token && task == x.Task {
 		return Result{Code: Duplicate}
 	}
@@ -391,7 +391,7 @@ func (s *State) RunAt(t *TaskRecord) int64 {
 }
 
 func (s *State) runNow(x *Schedule, id string) Result {
-	t := *s.startedTask(x)
+	t := *s.access.startedTask(x, s.Level)
 	t.ID = RunID(x.Name, id)
 	if r := s.roomForCommand(t.row(), &t); r.Code != OK {
 		return r
@@ -414,7 +414,7 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 		return s.lackOfMemory(x.By)
 	}
 	t.scheduled = true
-	return s.submit(s.withoutCode(t), x.By) // the schedule can be older than the deployment
+	return s.submit(s.deployments.withoutCode(t), x.By) // the schedule can be older than the deployment
 }
 
 func (s *State) fireSchedule(c *FireSchedule) Result {

@@ -81,7 +81,7 @@ func (s *State) workOfChangeSchedule(c *ChangeSchedule) startedWork {
 	case c.Change == HandOver: // handOver checks the rights of the new token
 		return startedWork{options: x.Task.Options, owner: c.ID, exempt: true}
 	case c.startsTasks():
-		return startedWork{options: x.Task.Options, owner: x.By, exempt: s.startsNoOwnCode(x.Task)}
+		return startedWork{options: x.Task.Options, owner: x.By, exempt: s.deployments.startsNoOwnCode(x.Task, s.Level)}
 	}
 	return startedWork{}
 }

@@ -86,7 +86,7 @@ type State struct {
 	retention  retentionStore
 
 	// Live tasks, and the places in which they wait.
-	tasks        map[string]*TaskRecord
+	tasks        taskTable
 	live         liveList // the same tasks by TaskRecord.Order
 	dependencies dependencies
 	delayed      delayedTasks
@@ -112,7 +112,7 @@ type State struct {
 	pending pendingChanges
 
 	// Jobs.
-	jobs       map[string]*Job // open ones
+	jobs       jobTable
 	unfinished unfinishedTasks
 	removals   removalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
@@ -135,10 +135,9 @@ type State struct {
 	encoder      taskEncoder
 
 	dirtyTasks []*TaskRecord
-	dirtyJobs  []*Job
 }
 
-// moment is the part of the state that accessControl and retentionStore read besides their own.
+// moment is the part of the state that the methods of its parts and records read besides their own data.
 type moment struct {
 	level   uint64
 	now     int64 // log time
@@ -298,9 +297,9 @@ func emptyState(rec Records) *State {
 		queues:       queueList{p},
 		placement:    p,
 		pulled:       map[*NamespaceRecord]*TaskRecord{},
-		tasks:        map[string]*TaskRecord{},
+		tasks:        taskTable{rec: rec, byID: map[string]*TaskRecord{}},
 		live:         liveList{folds: map[string]int{}},
-		jobs:         map[string]*Job{},
+		jobs:         jobTable{rec: rec, open: map[string]*Job{}},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
@@ -308,7 +307,7 @@ func emptyState(rec Records) *State {
 	s.checkpoints.files = &s.blobs.files
 	s.steps.journals = journalStore{rec: rec, files: &s.blobs.files}
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
-	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
+	live := liveWork{tasks: s.tasks, jobs: &s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
 	s.Level = FirstLevel
@@ -339,7 +338,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 		return fmt.Errorf("belongs to unknown step %q", t.link().id)
 	}
 	t.stored = true
-	s.tasks[t.ID] = t
+	s.tasks.byID[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
 	s.otherTimers.add(t)
@@ -377,9 +376,9 @@ func (s *State) loadTask(t *TaskRecord) error {
 		s.withhold(s.steps.of(t), t)
 	case t.isLatecomer():
 		t.awaiting = true
-		s.countAwaiting(t, 1)
+		s.namespaces.countAwaiting(t, 1)
 		s.latecomers.add(t)
-		s.countLateCell(t, 1)
+		s.steps.countLateCell(t, 1)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):
@@ -422,7 +421,7 @@ func (s *State) loadCandidates(live []*TaskRecord) {
 	for _, t := range live {
 		isFirst := t.State == Queued && len(t.places) > 0 && t.behindIn() == nil
 		switch {
-		case isFirst && s.Level >= portions && s.needsClaim(t): // only a log entry may change it
+		case isFirst && s.Level >= portions && t.needsClaim(s.Level): // only a log entry may change it
 			s.pending.turns = append(s.pending.turns, t)
 		case isFirst:
 			s.enqueueIfFirst(t)
@@ -489,7 +488,7 @@ func (s *State) Settle() {
 	s.namespaces.settle()
 	s.workers.settle()
 	s.steps.settle()
-	for _, j := range s.dirtyJobs {
+	for _, j := range s.jobs.dirty {
 		j.dirty = false
 		if j.Finished == 0 {
 			s.rec.Put("j/"+j.ID, j.append(nil))
@@ -499,13 +498,13 @@ func (s *State) Settle() {
 	s.placement.Settle()
 	s.retention.settle()
 	s.pending.settle()
-	s.dirtyTasks, s.dirtyJobs = emptied(s.dirtyTasks), emptied(s.dirtyJobs)
+	s.dirtyTasks, s.jobs.dirty = emptied(s.dirtyTasks), emptied(s.jobs.dirty)
 	s.rec.Put("m", s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.steps.dirty) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) +
+	return len(s.dirtyTasks) + len(s.steps.dirty) + len(s.namespaces.dirty) + len(s.jobs.dirty) + len(s.workers.dirty) +
 		len(s.retention.shelves.dirty) + s.placement.Unsettled()
 }
 

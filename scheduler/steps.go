@@ -176,7 +176,7 @@ func (x *stepRecord) positionsWith(flag partFlags) (list []int) {
 func (s *State) wakeSteps() {
 	l := &s.steps
 	var bytes uint64
-	for len(l.byWake) > 0 && l.byWake[0].step.wake <= s.Clock && bytes < s.portion() {
+	for len(l.byWake) > 0 && l.byWake[0].step.wake <= s.Clock && bytes < s.memory.portion() {
 		x := l.byWake[0].step
 		bytes += x.counted
 		l.setWake(x, 0)
@@ -224,7 +224,7 @@ func (s *State) advanceStep(x *stepRecord) {
 	switch {
 	case s.steps.open[x.id] != x: // it was removed
 	case x.isOver(s.Clock):
-		s.releaseCode(x)
+		x.releaseCode(&s.blobs, s.Clock)
 		s.steps.close(x, s.Clock)
 	case !s.mayDo(stepping), x.stretch.phase == committing:
 		s.steps.setWake(x, max(s.Clock, 1))
@@ -261,9 +261,9 @@ func (x *stepRecord) nextTimeout(now int64) int64 {
 }
 
 // releaseCode releases the program and the files of a step that needs them no more.
-func (s *State) releaseCode(x *stepRecord) {
+func (x *stepRecord) releaseCode(blobs *blobStore, now int64) {
 	if x.holds {
-		s.blobs.release(x.task.Options.attached(), s.Clock)
+		blobs.release(x.task.Options.attached(), now)
 		x.holds = false
 	}
 }

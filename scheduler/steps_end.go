@@ -64,8 +64,8 @@ func (s *State) changeStep(c *ChangeStep) Result {
 	default:
 		x.ending, x.undone = true, c.Change == UndoStep
 		x.sealed, x.resumeFrom = false, 0
-		s.abandonStretch(x)
-		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.partsToRestore(x)) > 0
+		s.steps.abandonStretch(x, s.Clock)
+		x.tookBack = x.tookBack || x.isLoop() || x.live > 0 || len(s.namespaces.partsToRestore(x)) > 0
 		if !x.isLoop() {
 			x.undoneBy = s.access.actor
 		}
@@ -74,8 +74,8 @@ func (s *State) changeStep(c *ChangeStep) Result {
 }
 
 // partsToRestore returns the positions of the existing namespaces that a step has changed.
-func (s *State) partsToRestore(x *stepRecord) []int {
-	isRemoved := func(position int) bool { return !s.namespaces.getOrEmpty(x.group[position]).Exists() }
+func (d *namespaceStore) partsToRestore(x *stepRecord) []int {
+	isRemoved := func(position int) bool { return !d.getOrEmpty(x.group[position]).Exists() }
 	return slices.DeleteFunc(x.positionsWith(partChanged), isRemoved)
 }
 
@@ -156,9 +156,9 @@ func (s *State) endTasksOf(x *stepRecord) {
 			s.cancelTasksOf(x)
 			continue
 		}
-		failed := s.failedInStep(x, x.resumeFrom, failuresPerScan)
+		failed := s.tasks.failedInStep(x, x.resumeFrom, failuresPerScan)
 		for _, t := range failed {
-			s.spend(stepping, t)
+			s.entry.spend(stepping, t)
 			x.resumeFrom = t.link().sent + 1
 			s.removeFailed(x, t)
 		}
@@ -170,7 +170,7 @@ func (s *State) endTasksOf(x *stepRecord) {
 			s.steps.removeMarks(x)
 		}
 		if !x.undone {
-			s.releaseCode(x)
+			x.releaseCode(&s.blobs, s.Clock)
 			s.steps.remove(x)
 		}
 		return
@@ -180,27 +180,27 @@ func (s *State) endTasksOf(x *stepRecord) {
 // removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
 // undo's token stays, like the step's other changes outside its group.
 func (s *State) removeFailed(x *stepRecord, t *TaskRecord) {
-	if s.undoKeeps(x, t) {
-		s.keepFailed(x, t)
+	if x.undoKeeps(t, s.tasks, s.Level) {
+		x.keepFailed(t, s.rec)
 		return
 	}
 	if s.permitsWork(x.undoneBy, &RemoveTask{ID: t.ID}).Code != OK {
 		return
 	}
 	if t.Source() == source.Request {
-		s.linkReply(s.tasks[t.tie().reply], t)
+		s.linkReply(s.tasks.byID[t.tie().reply], t)
 	}
 	x.tookBack = x.tookBack || !t.isCell()
 	if s.Level >= keptMessages && x.undone && !t.isCell() {
 		x.removed++
 	}
-	s.forgetFinished(t)
+	s.retention.forgetFinished(t, s.moment())
 }
 
 // cancelTasksOf cancels a portion of the live tasks of a step, the newest first. When only the messages
 // are left that outlast an undo, it lets these go.
 func (s *State) cancelTasksOf(x *stepRecord) {
-	doomed := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x && !s.outlastsUndo(x, t) })
+	doomed := s.live.where(func(t *TaskRecord) bool { return s.steps.of(t) == x && !x.outlastsUndo(t, s.tasks, s.Level) })
 	if len(doomed) == 0 {
 		s.releaseMessagesOf(x)
 	}
@@ -208,9 +208,9 @@ func (s *State) cancelTasksOf(x *stepRecord) {
 		if !s.mayDo(stepping) {
 			return
 		}
-		s.spend(stepping, t)
+		s.entry.spend(stepping, t)
 		switch {
-		case t.State == Queued && s.undoKeeps(x, t): // the status shows a failure, but no cancellation
+		case t.State == Queued && x.undoKeeps(t, s.tasks, s.Level): // the status shows a failure, but no cancellation
 			s.fail(t, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
 		case !t.State.Final():
 			s.cancelTask(t)

@@ -62,7 +62,7 @@ func (s *State) advanceLoop(x *stepRecord) {
 	if x.inWave[x.wave] == 0 && x.live > 0 {
 		if x.stretch.phase == drafting && x.stretch.wanted == byMessage {
 			x.stretch.explain(byMessage)
-			s.beginStore(x)
+			s.steps.beginStore(x, s.Clock)
 			return
 		}
 		x.wave = x.nextWave(s.Level)
@@ -76,16 +76,16 @@ func (s *State) endRound(x *stepRecord) {
 		s.endDraftedRound(x)
 		return
 	}
-	s.storeRounds(x, x.round)
+	s.steps.storeRounds(x, x.round, s.moment())
 	x.agreed = x.allHaveVoted()
 }
 
 // storeRounds records that the namespaces show all rounds up to done.
-func (s *State) storeRounds(x *stepRecord, done uint64) {
+func (l *stepStore) storeRounds(x *stepRecord, done uint64, at moment) {
 	x.done = done
-	s.journalStored(x, done)
+	l.journalStored(x, done, at.level)
 	if h := &x.stretch; h.every != 0 {
-		h.storedAt, h.proven = s.Clock, true
+		h.storedAt, h.proven = at.now, true
 	}
 }
 
@@ -130,14 +130,14 @@ func (s *State) createCells(x *stepRecord) {
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(cell) {
 			r = s.lackOfMemory(x.by)
 		}
-		if !s.mayCreateCell(x, r) {
+		if !s.steps.mayCreateCell(x, r, s.Clock) {
 			return
 		}
 		// The cells of the last stored round stay during a stretch. If the stretch is lost, their
 		// results are the newest again.
 		followsStoredRound := x.stretch.isOpen() && x.round-1 <= x.done
 		if !followsStoredRound {
-			s.forgetCell(x, x.round-1, position)
+			s.retention.forgetCell(x, x.round-1, position, s.moment())
 		}
 		s.createCell(x, cell)
 		x.created++
@@ -146,30 +146,30 @@ func (s *State) createCells(x *stepRecord) {
 
 // mayCreateCell records the result of checking a cell, and reports whether it is OK. A stretch cannot
 // wait for a repair, so a lasting refusal drops it. The loop then fails in an ordinary round.
-func (s *State) mayCreateCell(x *stepRecord, r Result) bool {
+func (l *stepStore) mayCreateCell(x *stepRecord, r Result, now int64) bool {
 	x.refusal = r.Detail
 	if r.Code == OK {
 		return true
 	}
 	x.refused = !r.Passing
 	if x.refused {
-		s.loseStretch(x, r.Detail)
+		l.loseStretch(x, r.Detail, now)
 	}
 	return false
 }
 
 // forgetCell removes the finished cell of a round, unless something still needs it.
-func (s *State) forgetCell(x *stepRecord, round uint64, position int) {
-	t := s.Task(x.cellID(round, position))
-	if t != nil && !t.stallsLoop() && !s.retention.needed(t.ID, s.moment()) {
-		s.forgetFinished(t)
+func (r *retentionStore) forgetCell(x *stepRecord, round uint64, position int, at moment) {
+	t := r.task(x.cellID(round, position))
+	if t != nil && !t.stallsLoop() && !r.needed(t.ID, at) {
+		r.forgetFinished(t, at)
 	}
 }
 
 // createCell creates a cell, and charges it to the portion of this log entry. It charges the code
 // separately, because each cell stores a copy, and the footprint of a task leaves out large code.
 func (s *State) createCell(x *stepRecord, cell *Submit) {
-	s.spend(stepping, s.createTask(cell, nil, x.by))
+	s.entry.spend(stepping, s.createTask(cell, nil, x.by))
 	s.entry.spent[stepping] += uint64(len(cell.Body))
 }
 
@@ -179,7 +179,7 @@ func (s *State) cellOf(x *stepRecord, position int) (*Submit, Result) {
 	c.Options = c.Options.clone()
 	c.Options.Needs = x.withLevel(c.Options.Needs)
 	s.SetDetached(c)
-	r := s.ownCodeAllowed(c)
+	r := s.deployments.ownCodeAllowed(c)
 	c = s.withProgram(c, nil)
 	r = firstRefusal(r, s.submitAllowed(c, nil, nil))
 	c.ID = x.cellID(x.round, position)
@@ -225,8 +225,8 @@ func (x *stepRecord) withLevel(needs []string) []string {
 }
 
 // countVote records that a task which succeeds wants its loop to end.
-func (s *State) countVote(t *TaskRecord, c *Complete) {
-	x := s.steps.of(t)
+func (l *stepStore) countVote(t *TaskRecord, c *Complete) {
+	x := l.of(t)
 	if !c.VotesToStop || x == nil || !x.isLoop() {
 		return
 	}

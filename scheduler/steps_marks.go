@@ -82,13 +82,13 @@ func withMark(marks []*loopMark, x *stepRecord, position int) []*loopMark {
 
 // markForCell marks a namespace in the first round. A namespace that the loop never changes needs
 // the mark too, or its setup would expire.
-func (s *State) markForCell(x *stepRecord, position int) {
-	if s.Level < restartedScripts || x.round != 1 {
+func (l *stepStore) markForCell(x *stepRecord, position int, level uint64) {
+	if level < restartedScripts || x.round != 1 {
 		return
 	}
 	name := x.group[position]
-	if marks := s.steps.marksIn(name); markOf(marks, x) == nil {
-		s.steps.putMarks(name, withMark(marks, x, position))
+	if marks := l.marksIn(name); markOf(marks, x) == nil {
+		l.putMarks(name, withMark(marks, x, position))
 	}
 }
 

@@ -59,7 +59,7 @@ func (s *State) openStep(c *OpenStep) Result {
 	}
 	x := s.steps.find(c.ID)
 	switch {
-	case x == nil || (!c.Resume && s.hasLeftNothing(x)):
+	case x == nil || (!c.Resume && x.hasLeftNothing(s.tasks)):
 		return s.beginStep(c, x)
 	case x.isUndoneForGood():
 		return refuse(Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
@@ -115,12 +115,12 @@ func (c *Submit) suitsLoop() bool {
 
 // hasLeftNothing reports whether all cells of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
-func (s *State) hasLeftNothing(x *stepRecord) bool {
+func (x *stepRecord) hasLeftNothing(tasks taskTable) bool {
 	if x.isLoop() || x.isUndoneForGood() || x.live > 0 || x.holds {
 		return false
 	}
 	for i := range x.group {
-		if s.Task(x.cellID(0, i)) != nil {
+		if tasks.find(x.cellID(0, i)) != nil {
 			return false
 		}
 	}
@@ -132,7 +132,7 @@ func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
 	x := &stepRecord{id: c.ID, group: c.Group, parts: make([]partFlags, len(c.Group))}
 	x.by, x.began, x.rounds = s.access.actor, s.Clock, c.Rounds
 	x.stretch.every = c.StoreEvery
-	if r := firstRefusal(s.claimIDs(c, x), s.spaceForStep(x)); r.Code != OK {
+	if r := firstRefusal(s.claimIDs(c, x), s.steps.spaceForStep(x)); r.Code != OK {
 		return r
 	}
 	if r := s.stepTaskAllowed(c); r.Code != OK {
@@ -158,12 +158,12 @@ func (s *State) beginStep(c *OpenStep, old *stepRecord) Result {
 }
 
 // spaceForStep checks that a step is open or can be opened.
-func (s *State) spaceForStep(x *stepRecord) Result {
+func (l *stepStore) spaceForStep(x *stepRecord) Result {
 	switch {
-	case s.steps.open[x.id] != nil:
-	case len(s.steps.open) >= maxOpenSteps:
+	case l.open[x.id] != nil:
+	case len(l.open) >= maxOpenSteps:
 		return crowded("%d steps are unfinished, which is the limit", maxOpenSteps)
-	case x.isLoop() && len(s.steps.loops) >= maxOpenLoops:
+	case x.isLoop() && len(l.loops) >= maxOpenLoops:
 		return crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, maxOpenLoops)
 	}
 	return Result{Code: OK}
@@ -223,7 +223,7 @@ func takenByLoop(id string) Result {
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
 func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	task := c.Task.asStepTask()
-	isSame := bytes.Equal(x.task.Body, task.Body) && s.sameKindAndFiles(task, x.task.Options)
+	isSame := bytes.Equal(x.task.Body, task.Body) && s.deployments.sameKindAndFiles(task, x.task.Options)
 	isStill := x.needsRepair() || x.round == x.done
 	switch {
 	case !slices.Equal(c.Group, x.group):
@@ -234,7 +234,7 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 		return refuse(Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.id, x.round, c.Rounds)
 	}
 	hasEnded := x.agreed || (x.hasSucceeded() && c.Rounds == x.rounds)
-	if r := s.variablesAllowRepeat(x, hasEnded); r.Code != OK {
+	if r := s.steps.variablesAllowRepeat(x, hasEnded, &s.namespaces, s.Level); r.Code != OK {
 		return r
 	}
 	switch {
@@ -243,7 +243,7 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	case s.Task(x.id) != nil: // it has come while the loop was closed
 		return refuse(Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.id)
 	}
-	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
+	if r := firstRefusal(s.steps.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
 		return r
 	}
 	if r := storeEveryAllowed(c, x.task, s.Level); r.Code != OK && !isStill { // the loop keeps its options
@@ -271,7 +271,7 @@ func (s *State) stepTaskAllowed(c *OpenStep) Result {
 		return Result{Code: OK}
 	}
 	cell := c.Task.asStepTask().in(c.ID, c.Group[0])
-	return firstRefusal(s.ownCodeAllowed(cell), s.submitAllowed(cell, nil, nil))
+	return firstRefusal(s.deployments.ownCodeAllowed(cell), s.submitAllowed(cell, nil, nil))
 }
 
 // in returns a copy of a submission with an ID and a namespace.
@@ -285,7 +285,7 @@ func (c *Submit) in(id, namespace string) *Submit {
 // together, so no token lends its rights to the code of another.
 func (s *State) setStepTask(x *stepRecord, task *Submit) {
 	s.blobs.hold(task.Options.attached())
-	s.releaseCode(x)
+	x.releaseCode(&s.blobs, s.Clock)
 	x.shared = x.shared || x.by != s.access.actor
 	x.task, x.holds, x.by = task.asStepTask(), true, s.access.actor
 	s.steps.define(x)
@@ -355,7 +355,7 @@ const maxCheckedFailures = 1000
 // coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
 // could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
 func (s *State) coversOpenTasks(token *Token, x *stepRecord) bool {
-	failed := s.failedInStep(x, 0, maxCheckedFailures+1)
+	failed := s.tasks.failedInStep(x, 0, maxCheckedFailures+1)
 	return len(failed) <= maxCheckedFailures && token.coversTasks(failed) && s.coversLiveTasks(token, x)
 }
 

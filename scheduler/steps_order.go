@@ -46,10 +46,10 @@ func (m heldMessage) Position() *heap.Position { return &m.task.link().heldIndex
 // place would be ahead of them only if their senders have passed its own, which has waited in farm.Wait, or
 // if they are the replies to requests that have expired while its sender was ahead of them in the line.
 // Below the level orderedMessages, the routes are empty.
-func (s *State) keepOrderOfSending(t *TaskRecord) {
+func (f *latecomers) keepOrderOfSending(t *TaskRecord, steps *stepStore) {
 	k := t.link()
-	for _, earlier := range slices.Backward(s.latecomers.ofLoops[t.route()]) {
-		if s.steps.of(earlier) != s.steps.of(t) {
+	for _, earlier := range slices.Backward(f.ofLoops[t.route()]) {
+		if steps.of(earlier) != steps.of(t) {
 			continue
 		}
 		last := earlier.link()
@@ -99,7 +99,7 @@ func (s *State) withholds(t *TaskRecord) bool {
 // withhold puts a queued message that waits nowhere else at its gate.
 func (s *State) withhold(x *stepRecord, t *TaskRecord) {
 	t.link().phase, t.awaiting = withheld, true
-	s.countAwaiting(t, 1)
+	s.namespaces.countAwaiting(t, 1)
 	gate := x.gateOf(t)
 	f := &s.latecomers
 	if x.held[gate] == nil {
@@ -118,8 +118,8 @@ func (s *State) withhold(x *stepRecord, t *TaskRecord) {
 }
 
 // leaveGate takes a withheld message from its gate.
-func (s *State) leaveGate(t *TaskRecord) {
-	x, f := s.steps.of(t), &s.latecomers
+func (f *latecomers) leaveGate(t *TaskRecord, steps *stepStore) {
+	x := steps.of(t)
 	gate := x.gateOf(t)
 	heap.Remove(x.held[gate], heldMessage{t})
 	if len(*x.held[gate]) == 0 {
@@ -147,7 +147,7 @@ func (f *latecomers) closeGate(name string, x *stepRecord) {
 // only the Order puts it behind the cells of all messages that it must follow. A loop admits its
 // messages in their order, so each gets the last place.
 func (s *State) admit(t *TaskRecord) {
-	s.spend(stepping, t)
+	s.entry.spend(stepping, t)
 	place := t.Order
 	if t.link().inLoop {
 		place = s.Order + 1
@@ -157,7 +157,7 @@ func (s *State) admit(t *TaskRecord) {
 		return
 	}
 	s.Order = max(s.Order, place)
-	s.leaveGate(t)
+	s.latecomers.leaveGate(t, &s.steps)
 	s.follow(t, place)
 	s.latecomers.markChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
@@ -178,7 +178,7 @@ func (s *State) endWithholding(t *TaskRecord) {
 
 // cellAdmits reports whether a message of a plain step can enter the line of a namespace of the group.
 func (s *State) cellAdmits(x *stepRecord, position int) bool {
-	cell := s.tasks[x.cellID(0, position)]
+	cell := s.tasks.byID[x.cellID(0, position)]
 	if s.steps.of(cell) != x {
 		return x.sealed || x.parts[position]&cellExpected == 0
 	}
@@ -236,9 +236,9 @@ func (s *State) admitWave(x *stepRecord) {
 func (s *State) withholdAgain(x *stepRecord, name string) {
 	isOther := func(t *TaskRecord) bool { return s.steps.of(t) != x || t.isCell() || t.Namespace != name }
 	for _, t := range slices.DeleteFunc(slices.Clone(s.latecomers.byLine[name]), isOther) {
-		s.spend(stepping, t)
+		s.entry.spend(stepping, t)
 		s.latecomers.remove(t)
-		s.countAwaiting(t, -1)
+		s.namespaces.countAwaiting(t, -1)
 		x.admitted--
 		s.withhold(x, t)
 		s.touch(t)
@@ -259,7 +259,7 @@ func (s *State) withholdAgain(x *stepRecord, name string) {
 		if t.State.Final() {
 			continue
 		}
-		s.spend(stepping, t)
+		s.entry.spend(stepping, t)
 		s.dequeue(t)
 		t.dropResumable()
 		s.memory.waits.remove(t)
@@ -273,8 +273,8 @@ func (s *State) withholdAgain(x *stepRecord, name string) {
 }
 
 // describeWithheld returns the text of WaitsFor for a withheld message.
-func (s *State) describeWithheld(t *TaskRecord) string {
-	switch x := s.steps.of(t); {
+func (l *stepStore) describeWithheld(t *TaskRecord) string {
+	switch x := l.of(t); {
 	case x.needsRepair():
 		return "the repair of loop " + x.id
 	case x.isLoop():

@@ -69,7 +69,7 @@ func (s *State) followLoops(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 		if markOf(marks, x) == nil {
 			marks, hasChanged = withMark(marks, x, x.positions[n.Name]), true
 		}
-		hasChanged = s.markOwnChange(markOf(marks, x), x, n, c) || hasChanged
+		hasChanged = s.namespaces.markOwnChange(markOf(marks, x), x, n, c) || hasChanged
 	}
 	for _, m := range marks {
 		if k := t.link(); k == nil || k.serial != m.serial {
@@ -99,7 +99,7 @@ func (s *State) followLoopsOnRemoval(n *NamespaceRecord, t *TaskRecord) {
 }
 
 // markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has changed.
-func (s *State) markOwnChange(m *loopMark, x *stepRecord, n *NamespaceRecord, c *Delta) (hasChanged bool) {
+func (d *namespaceStore) markOwnChange(m *loopMark, x *stepRecord, n *NamespaceRecord, c *Delta) (hasChanged bool) {
 	hasChanged = m.opened != x.opened()
 	m.opened = x.opened()
 	add := func(key string) {
@@ -110,7 +110,7 @@ func (s *State) markOwnChange(m *loopMark, x *stepRecord, n *NamespaceRecord, c 
 			hasChanged = hasChanged || !m.isPartial
 			m.isPartial = true
 		case !isKnown:
-			m.variables = slices.Insert(m.variables, at, markedVariable{key: key, first: s.namespaces.sumOfItem(n.Name, key)})
+			m.variables = slices.Insert(m.variables, at, markedVariable{key: key, first: d.sumOfItem(n.Name, key)})
 			hasChanged = true
 		case m.variables[at].overwriter != "":
 			v := &m.variables[at]
@@ -183,9 +183,9 @@ type overwrite struct {
 
 // findReset returns one of the overwritten variables if other work has given all variables of a loop
 // their first content, and otherwise nil. It prefers a variable on which the loop has built since.
-func (s *State) findReset(x *stepRecord) (found *overwrite) {
+func (l *stepStore) findReset(x *stepRecord, namespaces *namespaceStore) (found *overwrite) {
 	for position, name := range x.group {
-		m := markOf(s.steps.marksIn(name), x)
+		m := markOf(l.marksIn(name), x)
 		if m == nil && x.parts[position]&partChanged == 0 {
 			continue
 		}
@@ -194,7 +194,7 @@ func (s *State) findReset(x *stepRecord) (found *overwrite) {
 		}
 		for _, v := range m.variables {
 			wasReset := v.resetAt >= x.opened()
-			if !wasReset && s.namespaces.sumOfItem(name, v.key) != v.first {
+			if !wasReset && namespaces.sumOfItem(name, v.key) != v.first {
 				return nil
 			}
 			isPreferred := found == nil || v.overwriter == ""
@@ -207,8 +207,8 @@ func (s *State) findReset(x *stepRecord) (found *overwrite) {
 }
 
 // precedesLoop reports whether another loop has begun in the namespace of a variable since its reset.
-func (s *State) precedesLoop(reset *overwrite) bool {
-	return slices.ContainsFunc(s.steps.marksIn(reset.namespace), func(m *loopMark) bool { return m.serial > reset.resetAt })
+func (l *stepStore) precedesLoop(reset *overwrite) bool {
+	return slices.ContainsFunc(l.marksIn(reset.namespace), func(m *loopMark) bool { return m.serial > reset.resetAt })
 }
 
 // variablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out. hasEnded
@@ -216,12 +216,12 @@ func (s *State) precedesLoop(reset *overwrite) bool {
 //
 // A script can reset the variables on purpose between two loops, as after a warm-up. When it starts
 // again, it must get past the first loop to reach the second.
-func (s *State) variablesAllowRepeat(x *stepRecord, hasEnded bool) Result {
-	if s.Level < restartedScripts {
+func (l *stepStore) variablesAllowRepeat(x *stepRecord, hasEnded bool, namespaces *namespaceStore, level uint64) Result {
+	if level < restartedScripts {
 		return Result{Code: OK}
 	}
-	reset := s.findReset(x)
-	if reset == nil || (hasEnded && s.precedesLoop(reset)) {
+	reset := l.findReset(x, namespaces)
+	if reset == nil || (hasEnded && l.precedesLoop(reset)) {
 		return Result{Code: OK}
 	}
 	const (
@@ -233,7 +233,7 @@ func (s *State) variablesAllowRepeat(x *stepRecord, hasEnded bool) Result {
 			reset.absorbed, x.id)
 	}
 	takeBack := `take back that setup with "farm ns undo", or restore each namespace`
-	if s.namespaces.getOrEmpty(reset.namespace).Version > reset.version { // a removal ends the history
+	if namespaces.getOrEmpty(reset.namespace).Version > reset.version { // a removal ends the history
 		takeBack += fmt.Sprintf(` as in "farm ns restore --version %d %s"`, reset.version, reset.namespace)
 	}
 	return refuse(Conflict, cause+"to keep its rounds, %s, and repeat only the loop's command; "+again, reset.overwriter, x.id, takeBack)
@@ -244,17 +244,17 @@ const namedOverwrites = 3
 
 // describeOverwrites returns the positions at which other work has taken away the effect of a step.
 // For a loop, the text names the first variables and their tasks.
-func (s *State) describeOverwrites(x *stepRecord) (positions []int, text string) {
+func (l *stepStore) describeOverwrites(x *stepRecord, namespaces *namespaceStore) (positions []int, text string) {
 	var named []string
 	count := 0
 	for position, name := range x.group {
 		var m *loopMark
 		if x.isLoop() {
-			m = markOf(s.steps.marksIn(name), x)
+			m = markOf(l.marksIn(name), x)
 		}
 		lost := m.overwritten()
 		isUnknown := m == nil || m.isPartial
-		if len(lost) > 0 || (isUnknown && s.namespaces.wasReset(x, position)) {
+		if len(lost) > 0 || (isUnknown && namespaces.wasReset(x, position)) {
 			positions = append(positions, position)
 		}
 		for _, v := range lost[:min(len(lost), namedOverwrites-len(named))] {

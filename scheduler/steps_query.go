@@ -95,21 +95,21 @@ func (s *State) StepDetails(id string, token *Token) *StepDetails {
 		return nil
 	}
 	v := &StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.positionsWith(cellSucceeded), Overtaken: x.positionsWith(cellOvertaken)}
-	v.Changed = s.partsToRestore(x)
+	v.Changed = s.namespaces.partsToRestore(x)
 	aside := s.latecomers.receiversAside()
 	for i, name := range x.group {
 		v.CellIDs = append(v.CellIDs, x.cellID(x.round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
 	}
-	v.Reset, v.Overwrites = s.describeOverwrites(x)
+	v.Reset, v.Overwrites = s.steps.describeOverwrites(x, &s.namespaces)
 	v.Repaired = x.repaired
 	if x.failed > 0 {
-		v.Failed = s.failedInStep(x, 0, maxListedFailures)
+		v.Failed = s.tasks.failedInStep(x, 0, maxListedFailures)
 	} else if !x.isLoop() {
-		v.Failed = s.failedInStep(x, 0, 1)
+		v.Failed = s.tasks.failedInStep(x, 0, 1)
 	}
 	for _, t := range v.Failed {
-		if t.isCell() && s.isSpoilt(t) { // its round was dropped, but clients must know it as a cell
+		if t.isCell() && s.steps.isSpoilt(t) { // its round was dropped, but clients must know it as a cell
 			v.CellIDs[x.positions[t.Namespace]] = t.ID
 		}
 	}
@@ -141,7 +141,7 @@ func (s *State) StepsIn(namespace string) (hasCell bool, loops []string) {
 // LoopWithoutStretches returns the ID and the round of a task's loop, if that loop stores after each
 // task although it could have OpenStep.StoreEvery. Otherwise the ID is empty.
 func (s *State) LoopWithoutStretches(task string) (id string, round uint64) {
-	t := s.tasks[task]
+	t := s.tasks.byID[task]
 	if t == nil {
 		return "", 0
 	}

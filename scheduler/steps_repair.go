@@ -29,23 +29,23 @@ func (l *trail) beforeRepairs() int {
 
 // countsAsRepair reports whether a task repairs the loop that has last changed its namespace, and
 // records that in the loop.
-func (s *State) countsAsRepair(l *trail, t *TaskRecord) bool {
+func (l *stepStore) countsAsRepair(changes *trail, t *TaskRecord, level uint64) bool {
 	isCell := t.Kind == Run && !t.callsMethod() && !t.IsTransaction()
 	isSet := t.Kind == Patch || t.Kind == PatchChunks
-	at := l.beforeRepairs()
+	at := changes.beforeRepairs()
 	isUsersChange := t.Source() == source.Client && (isCell || isSet)
-	if s.Level < undoneRepairs || at < 0 || !isUsersChange {
+	if level < undoneRepairs || at < 0 || !isUsersChange {
 		return false
 	}
-	i, isOpenLoop := slices.BinarySearchFunc(s.steps.loops, l.steps[at].serial, func(x *stepRecord, serial uint64) int {
+	i, isOpenLoop := slices.BinarySearchFunc(l.loops, changes.steps[at].serial, func(x *stepRecord, serial uint64) int {
 		return cmp.Compare(x.serial, serial)
 	})
-	if !isOpenLoop || !s.steps.loops[i].needsRepair() {
+	if !isOpenLoop || !l.loops[i].needsRepair() {
 		return false
 	}
-	loop := s.steps.loops[i]
+	loop := l.loops[i]
 	loop.repaired = true
-	s.steps.changed(loop, loop.active)
+	l.changed(loop, loop.active)
 	return true
 }
 

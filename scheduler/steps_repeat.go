@@ -10,10 +10,10 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 		names, first = x.group[:x.aloneAt+1], int(x.aloneAt)
 	}
 	moved := x.withMovedCell(names)
-	if r := s.groupAllowed(moved, names); r.Code != OK {
+	if r := moved.groupAllowed(names, s.tasks); r.Code != OK {
 		return r
 	}
-	if r := firstRefusal(s.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
+	if r := firstRefusal(s.steps.spaceForStep(x), s.stepTaskAllowed(c)); r.Code != OK {
 		return r
 	}
 	s.steps.reopen(x, s.Clock)
@@ -26,7 +26,7 @@ func (s *State) repeatStep(c *OpenStep, x *stepRecord) Result {
 	x.sealed, x.undone = false, false
 	for position := first; position < len(names); position++ {
 		s.removeInterruptedCell(x, position)
-		s.expectAgain(x, position, c.Resume)
+		x.expectAgain(position, c.Resume, s.tasks)
 	}
 	if x.cells == 0 && len(names) == len(x.group) { // otherwise a cancelled cell can be left
 		x.interrupted = false
@@ -67,10 +67,10 @@ func (x *stepRecord) moveCell(to int) {
 }
 
 // groupAllowed checks that a repeated step gives no namespace a second cell, and adopts no task.
-func (s *State) groupAllowed(x *stepRecord, names []string) Result {
+func (x *stepRecord) groupAllowed(names []string, tasks taskTable) Result {
 	isShorter := len(names) < len(x.group)
 	for i, name := range names[:min(len(names), len(x.group))] {
-		if name != x.group[i] && (isShorter || !s.isVacant(x, i)) {
+		if name != x.group[i] && (isShorter || !x.isVacant(i, tasks)) {
 			return refuse(Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
 				"and use another ID only for new work", x.id, x.cellID(0, i), x.group[i])
 		}
@@ -79,7 +79,7 @@ func (s *State) groupAllowed(x *stepRecord, names []string) Result {
 		if i < len(x.parts) && x.parts[i]&cellSucceeded != 0 {
 			continue
 		}
-		if t := s.Task(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
+		if t := tasks.find(x.cellID(0, i)); t.isOfOtherStep(x.id) { // it has taken the ID of a missing cell
 			return takenByStep(t)
 		}
 	}
@@ -87,8 +87,8 @@ func (s *State) groupAllowed(x *stepRecord, names []string) Result {
 }
 
 // isVacant reports whether nothing of a plain step refers to a position.
-func (s *State) isVacant(x *stepRecord, position int) bool {
-	return x.live == 0 && x.parts[position]&^cellExpected == 0 && s.Task(x.cellID(0, position)) == nil
+func (x *stepRecord) isVacant(position int, tasks taskTable) bool {
+	return x.live == 0 && x.parts[position]&^cellExpected == 0 && tasks.find(x.cellID(0, position)) == nil
 }
 
 // removeInterruptedCell frees the ID of a cell that the step's own client has cancelled, so that a
@@ -107,8 +107,8 @@ func (s *State) removeInterruptedCell(x *stepRecord, position int) {
 }
 
 // expectAgain records whether the client of a repeated step will submit the cell for a position.
-func (s *State) expectAgain(x *stepRecord, position int, isResumed bool) {
-	t := s.Task(x.cellID(0, position))
+func (x *stepRecord) expectAgain(position int, isResumed bool, tasks taskTable) {
+	t := tasks.find(x.cellID(0, position))
 	if t == nil && !isResumed { // a cell that has expired or was removed runs again
 		x.parts[position] &^= cellSucceeded
 	}

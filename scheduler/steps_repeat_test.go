@@ -25,8 +25,8 @@ func TestRepeatedStepExpectsRemovedCells(t *testing.T) {
 		s.cell("a", i)
 	}
 	s.runHeads()
-	s.state.forgetFinished(s.state.Task("a-0"))
-	s.state.forgetFinished(s.state.Task("a-1"))
+	s.state.retention.forgetFinished(s.state.Task("a-0"), s.state.moment())
+	s.state.retention.forgetFinished(s.state.Task("a-1"), s.state.moment())
 	s.do(&OpenStep{ID: "a", Group: trio})
 	if got := s.state.StepDetails("a", nil).Succeeded; !slices.Equal(got, []int{2}) {
 		t.Errorf("the client hears that the cells %v do not run again", got)

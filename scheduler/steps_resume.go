@@ -24,14 +24,14 @@ func (s *State) resumeTasks(x *stepRecord) {
 	s.access.actor = x.by // any command can continue the resumption
 	defer func() { s.access.actor = actor }()
 	for x.resumeFrom != 0 && s.mayDo(stepping) {
-		list := s.failedInStep(x, x.resumeFrom, failuresPerScan)
+		list := s.tasks.failedInStep(x, x.resumeFrom, failuresPerScan)
 		x.resumeFrom = 0
 		for _, t := range list {
 			if t.link().sent > x.resumed || !s.mayDo(stepping) {
 				break
 			}
 			x.resumeFrom = t.link().sent + 1
-			s.spend(stepping, t)
+			s.entry.spend(stepping, t)
 			s.resumeFailed(x, t)
 		}
 	}
@@ -40,19 +40,19 @@ func (s *State) resumeTasks(x *stepRecord) {
 func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 	switch {
 	case t.isCell() && !x.isLoop(): // the client replaces it
-	case s.isSpoilt(t):
+	case s.steps.isSpoilt(t):
 		s.repairSpoilt(t)
-	case t.isCell() && !s.continuesCheckpoint(x, t):
+	case t.isCell() && !x.continuesCheckpoint(t, &s.checkpoints, s.Level):
 		cell, r := s.cellOf(x, int(t.link().sender))
 		if r.Code != OK {
 			x.refusal, x.refused = r.Detail, true
 			return
 		}
-		s.forgetFinished(t)
+		s.retention.forgetFinished(t, s.moment())
 		x.failed--
 		cell.attempts = t.Attempt // a repeated report of the failure must not pass for a new one
 		s.createCell(x, cell)
-	case s.isReplyToRemoved(t) && s.permitsWork(x.by, &RemoveTask{ID: t.ID}).Code == OK:
+	case s.retention.isReplyToRemoved(t) && s.permitsWork(x.by, &RemoveTask{ID: t.ID}).Code == OK:
 		s.discard(&RemoveTask{ID: t.ID})
 	case s.permitsWork(x.by, &Retry{ID: t.ID}).Code == OK && s.retryAllowed(t).Code == OK:
 		s.retention.removeRetained(t)
@@ -63,14 +63,14 @@ func (s *State) resumeFailed(x *stepRecord, t *TaskRecord) {
 
 // continuesCheckpoint reports whether the failed cell of a loop runs again with its checkpoint. Such a
 // cell keeps its body. So corrected code or other arguments need a new cell, which starts from the beginning.
-func (s *State) continuesCheckpoint(x *stepRecord, t *TaskRecord) bool {
-	return s.HasCheckpoint(t.ID) && (s.Level < correctedCells || bytes.Equal(t.ReadBody(), x.task.Body))
+func (x *stepRecord) continuesCheckpoint(t *TaskRecord, checkpoints *checkpointList, level uint64) bool {
+	return checkpoints.has(t.ID) && (level < correctedCells || bytes.Equal(t.ReadBody(), x.task.Body))
 }
 
 // isReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
 // It must never run, so a step that waited for its retry could never continue.
-func (s *State) isReplyToRemoved(t *TaskRecord) bool {
-	return t.Source() == source.Reply && !s.ties().holds(t)
+func (r *retentionStore) isReplyToRemoved(t *TaskRecord) bool {
+	return t.Source() == source.Reply && !r.ties().holds(t)
 }
 
 // skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
@@ -78,8 +78,8 @@ func (s *State) skipMessage(t *TaskRecord) Result {
 	switch {
 	case t == nil || !t.stallsLoop() || t.isCell():
 		return refuse(NotFound, "no loop waits for such a message")
-	case s.isSpoilt(t): // the repeated rounds would send it again
-		return s.neededByLoop(t)
+	case s.steps.isSpoilt(t): // the repeated rounds would send it again
+		return s.steps.neededByLoop(t, s.Level)
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
 	}
@@ -87,34 +87,34 @@ func (s *State) skipMessage(t *TaskRecord) Result {
 }
 
 // neededByLoop refuses the removal of a failed task for which a loop waits.
-func (s *State) neededByLoop(t *TaskRecord) Result {
+func (l *stepStore) neededByLoop(t *TaskRecord, level uint64) Result {
 	const text = `loop %s cannot continue without task %s: retry the task, or end the loop with "farm task remove %[1]s"`
-	if s.Level < skippedMessages || t.isCell() {
+	if level < skippedMessages || t.isCell() {
 		return refuse(Conflict, text, t.link().id, t.ID)
 	}
-	if s.isSpoilt(t) {
+	if l.isSpoilt(t) {
 		return refuse(Conflict, text+"; to lose only this message, first resume the loop without --store-every", t.link().id, t.ID)
 	}
 	return refuse(Conflict, text+`; to lose this message for good and continue, remove it by its ID with --force`, t.link().id, t.ID)
 }
 
 // uncountFailure lets a loop continue without a finished task that is being removed.
-func (s *State) uncountFailure(t *TaskRecord) {
+func (l *stepStore) uncountFailure(t *TaskRecord, now int64) {
 	if t.stallsLoop() {
-		s.steps.of(t).failed--
-		s.stepEvent(t)
+		l.of(t).failed--
+		l.stepEvent(t, now)
 	}
 }
 
 // resumedRequirements returns the requirements of a task that runs again with those of a resumption,
 // which can be nil. A message keeps what its sender has asked for, such as the only licence. But it
 // loses what the loop or an earlier resumption has lent it, which may be more than any worker has.
-func (s *State) resumedRequirements(t *TaskRecord, given *Requirements) *Requirements {
+func (t *TaskRecord) resumedRequirements(given *Requirements, level uint64) *Requirements {
 	own := t.sending().requires
 	if !t.sending().knowsSender() && !t.link().inLoop { // only a loop can have lent them
 		own = t.Options.Requires
 	}
-	if s.Level < keptResources || own == nil || given == nil {
+	if level < keptResources || own == nil || given == nil {
 		return cmp.Or(given, t.Options.Requires)
 	}
 	return own.atLeast(given)
@@ -127,7 +127,7 @@ func (s *State) reviseMessage(x *stepRecord, t *TaskRecord) {
 		t.Timeout = max(from.Timeout, t.Timeout)
 		x.lendRetries(t, s.Level)
 		t.Retries = max(from.Retries, t.Retries)
-		o.Requires = s.resumedRequirements(t, from.Options.Requires)
+		o.Requires = t.resumedRequirements(from.Options.Requires, s.Level)
 	}
 	hasCodeOfStep := o.hasProgram() && (o.sentFrom == "" || s.DeploymentOf(o.sentFrom) == nil)
 	if !hasCodeOfStep || !from.Options.hasProgram() {

@@ -54,7 +54,7 @@ func (s *State) describeStandstill(x *stepRecord) string {
 // awaitsWorkOutsideStep reports whether a task depends on a live task outside its step, whose end can let it start.
 func (s *State) awaitsWorkOutsideStep(t *TaskRecord) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
-		other := s.tasks[id]
+		other := s.tasks.byID[id]
 		return other != nil && s.steps.of(other) != s.steps.of(t)
 	})
 }

@@ -112,8 +112,8 @@ func (h *stretches) explain(cause storeCause) {
 
 // stretchOf returns the loop of a live task if that task runs on a draft. Only members run tasks
 // in a stretch, because the loop stores before any other message enters a line.
-func (s *State) stretchOf(t *TaskRecord) *stepRecord {
-	if x := s.steps.of(t); x != nil && x.stretch.isOpen() {
+func (l *stepStore) stretchOf(t *TaskRecord) *stepRecord {
+	if x := l.of(t); x != nil && x.stretch.isOpen() {
 		return x
 	}
 	return nil
@@ -171,7 +171,7 @@ func (s *State) endDraftedRound(x *stepRecord) {
 	isLast := x.stopping || x.round == x.rounds || x.allHaveVoted()
 	isDue := s.Clock >= h.began+h.every>>h.halvings
 	if isLast || isDue || cause != noCause {
-		s.beginStore(x)
+		s.steps.beginStore(x, s.Clock)
 		return
 	}
 	x.beginRound()
@@ -190,12 +190,12 @@ func (s *State) advanceStretch(x *stepRecord) bool {
 
 // applyToStretch deals with a report that is a loss, or a part of a store. checked is the result of its checks.
 func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Result, isDealtWith bool) {
-	x := s.stretchOf(t)
+	x := s.steps.stretchOf(t)
 	if x == nil {
 		return r, false
 	}
 	if cause := x.lossInReport(t, c, checked); cause != "" {
-		s.loseStretch(x, cause)
+		s.steps.loseStretch(x, cause, s.Clock)
 		return refuse(Stale, "the stretch of task %s is lost", t.ID), true
 	}
 	if !x.isStoreTask(t) {
@@ -207,7 +207,7 @@ func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Re
 
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the draft.
 func (s *State) keepChanges(n *NamespaceRecord, t *TaskRecord, c *Complete) {
-	x := s.stretchOf(t)
+	x := s.steps.stretchOf(t)
 	if x == nil {
 		s.change(n, t, &c.Delta)
 		return
@@ -248,13 +248,13 @@ func (s *State) placeOnDraft(n *NamespaceRecord, t *TaskRecord) bool {
 		s.assignMore(n)
 		return true
 	}
-	s.loseStretch(s.stretchOf(t), "the worker that had namespace "+n.Name+" was lost or takes no more tasks")
+	s.steps.loseStretch(s.steps.stretchOf(t), "the worker that had namespace "+n.Name+" was lost or takes no more tasks", s.Clock)
 	s.skip(t)
 	return false
 }
 
 // hasDraft reports whether a task must continue a draft. The first task of a stretch can run anywhere.
-func (s *State) hasDraft(t *TaskRecord) bool {
-	x := s.stretchOf(t)
+func (l *stepStore) hasDraft(t *TaskRecord) bool {
+	x := l.stretchOf(t)
 	return x != nil && x.stretch.drafts[x.positions[t.Namespace]] > 0
 }

@@ -43,8 +43,8 @@ func actsOutside(needs []string) bool {
 }
 
 // stretchesAllow checks the report of any task against the rules for the members of a loop with stretches.
-func (s *State) stretchesAllow(t *TaskRecord, c *Complete) Result {
-	x := s.steps.of(t)
+func (l *stepStore) stretchesAllow(t *TaskRecord, c *Complete, at moment) Result {
+	x := l.of(t)
 	if x == nil || !x.has(t.Namespace) {
 		return Result{Code: OK}
 	}
@@ -55,14 +55,14 @@ func (s *State) stretchesAllow(t *TaskRecord, c *Complete) Result {
 	if h.isOpen() && !x.isStoreTask(t) && !c.Delta.Empty() {
 		return refuse(Invalid, "the worker reported variables between two stores")
 	}
-	if deed := s.earlyEffect(t, c); deed != "" {
+	if deed := earlyEffect(t, c, at); deed != "" {
 		return refuse(Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", deed)
 	}
 	return Result{Code: OK}
 }
 
 // earlyEffect names something that a report would do before the next store, or returns "".
-func (s *State) earlyEffect(t *TaskRecord, c *Complete) string {
+func earlyEffect(t *TaskRecord, c *Complete, at moment) string {
 	switch {
 	case c.Status == Blocked:
 		return "wait in farm.Wait"
@@ -79,7 +79,7 @@ func (s *State) earlyEffect(t *TaskRecord, c *Complete) string {
 	}
 	for _, child := range c.Submits {
 		switch {
-		case s.isTimerLink(child, t):
+		case child.isTimerLink(t, at):
 			return "set or cancel timers"
 		case !strings.Contains(child.ID, "/"):
 			return "choose the IDs of tasks"

@@ -41,12 +41,12 @@ func (s *State) hasOtherWork(x *stepRecord, name string) bool {
 }
 
 // stretchBefore returns another loop whose open stretch keeps a task out of its lines, or nil.
-func (s *State) stretchBefore(t *TaskRecord) *stepRecord {
-	if len(s.steps.members) == 0 {
+func (l *stepStore) stretchBefore(t *TaskRecord) *stepRecord {
+	if len(l.members) == 0 {
 		return nil
 	}
 	for _, name := range t.orderedLines() {
-		if x := s.steps.members[name]; x != nil && x != s.steps.of(t) {
+		if x := l.members[name]; x != nil && x != l.of(t) {
 			return x
 		}
 	}
@@ -62,17 +62,17 @@ func (s *State) makeRoomInMember(n *NamespaceRecord, t *TaskRecord) {
 		s.applyStaged(x, math.MaxUint64)
 		s.steps.changed(x, s.Clock)
 	default:
-		s.loseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once")
+		s.steps.loseStretch(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
 	}
 }
 
 // readsCommitting reports whether a transaction could see a store that is applied only in part.
-func (s *State) readsCommitting(t *TaskRecord) bool {
+func (l *stepStore) readsCommitting(t *TaskRecord) bool {
 	isCommitting := func(name string) bool {
-		x := s.steps.members[name]
+		x := l.members[name]
 		return x != nil && x.stretch.phase == committing
 	}
-	return len(s.steps.members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
+	return len(l.members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
 }
 
 // conflict is namespaceStore.conflict, but also returns a written namespace that has a draft.
@@ -91,7 +91,7 @@ func (s *State) loseDeployedStretches() {
 	isDeployed := func(name string) bool { return s.DeploymentOf(name) != nil }
 	for _, x := range s.steps.loops {
 		if x.stretch.canBeLost() && slices.ContainsFunc(x.group, isDeployed) {
-			s.loseStretch(x, "a deployment has taken over one of its namespaces")
+			s.steps.loseStretch(x, "a deployment has taken over one of its namespaces", s.Clock)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (x *stepRecord) suffixOf(round uint64) uint64 {
 }
 
 // loseStretch lets a loop repeat the rounds of its stretch.
-func (s *State) loseStretch(x *stepRecord, cause string) {
+func (l *stepStore) loseStretch(x *stepRecord, cause string, now int64) {
 	h := &x.stretch
 	if !h.canBeLost() {
 		return
@@ -54,14 +54,14 @@ func (s *State) loseStretch(x *stepRecord, cause string) {
 	h.inRow++
 	h.halvings = min(h.halvings+1, maxHalvings)
 	h.lastLoss = fmt.Sprintf("%.*s", maxLossCause, cause)
-	s.abandonStretch(x)
+	l.abandonStretch(x, now)
 }
 
 // abandonStretch lets advanceStep drop the stretch of a loop, unless there is none or its store is decided.
-func (s *State) abandonStretch(x *stepRecord) {
+func (l *stepStore) abandonStretch(x *stepRecord, now int64) {
 	if x.stretch.canBeLost() {
 		x.stretch.enter(lost)
-		s.steps.changed(x, s.Clock)
+		l.changed(x, now)
 	}
 }
 
@@ -104,31 +104,31 @@ func (x *stepRecord) usesRetry(t *TaskRecord) bool {
 }
 
 // leaveStretch follows the end of a task in a loop, before leaveStep counts it.
-func (s *State) leaveStretch(x *stepRecord, t *TaskRecord) {
+func (l *stepStore) leaveStretch(x *stepRecord, t *TaskRecord, now int64) {
 	h := &x.stretch
 	switch {
 	case x.isStoreTask(t) && t.State == Succeeded:
 		t.link().void = true
 	case x.isStoreTask(t):
 		t.link().void = true
-		s.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled")
-	case s.steps.isDropped(t):
+		l.loseStretch(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", now)
+	case l.isDropped(t):
 		t.link().void = true
 	case t.State != Succeeded && h.canBeLost():
 		h.failedRound = x.round
-		s.abandonStretch(x)
+		l.abandonStretch(x, now)
 	}
 }
 
 // isSpoilt reports whether a finished task has failed in a stretch that was dropped.
-func (s *State) isSpoilt(t *TaskRecord) bool {
-	return t.stallsLoop() && s.steps.of(t).stretch.failedRound != 0
+func (l *stepStore) isSpoilt(t *TaskRecord) bool {
+	return t.stallsLoop() && l.of(t).stretch.failedRound != 0
 }
 
 // repairSpoilt lets the loop of such a task repeat its rounds.
 func (s *State) repairSpoilt(t *TaskRecord) {
-	s.uncountFailure(t)
-	s.forgetFinished(t)
+	s.steps.uncountFailure(t, s.Clock)
+	s.retention.forgetFinished(t, s.moment())
 }
 
 // revokeStretch takes the drafts of a lost stretch from their workers. Each member gets a new epoch
@@ -155,24 +155,24 @@ func (s *State) dropStretch(x *stepRecord) {
 		if !s.mayDo(stepping) {
 			return
 		}
-		s.spend(stepping, t)
+		s.entry.spend(stepping, t)
 		s.cancelTask(t)
 	}
 	for ; h.cursor < uint64(len(x.group)); h.cursor++ {
 		if !s.mayDo(stepping) {
 			return
 		}
-		s.takeStaged(x, int(h.cursor), func(c *Delta) { s.entry.spent[stepping] += uint64(c.Size()) })
+		s.steps.takeStaged(x, int(h.cursor), s.blobs.chunks, func(c *Delta) { s.entry.spent[stepping] += uint64(c.Size()) })
 		s.entry.spent[stepping] += recordBytes
 		for round := max(x.round-1, x.done+1); round <= x.round; round++ {
-			s.forgetCell(x, round, int(h.cursor))
+			s.retention.forgetCell(x, round, int(h.cursor), s.moment())
 		}
 	}
 	s.Order++
 	h.renamedAfter, h.keptSuffix, h.suffix = x.done, x.suffixOf(x.done), s.Order
 	h.proven = false
 	h.enter(closed)
-	s.journalDropped(x, x.done)
+	s.steps.journalDropped(x, x.done, s.Level)
 	x.round, x.created = x.done, uint64(len(x.group))
 	x.refusal, x.refused, x.stalled = "", false, nil
 }

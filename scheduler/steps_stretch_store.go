@@ -29,9 +29,9 @@ func (x *stepRecord) stagedKey(position int) string {
 // isStoreTask reports whether a live task of a loop only reports a draft. The round's cells have ended by then.
 func (x *stepRecord) isStoreTask(t *TaskRecord) bool { return x.stretch.phase == storing && t.isCell() }
 
-func (s *State) beginStore(x *stepRecord) {
+func (l *stepStore) beginStore(x *stepRecord, now int64) {
 	x.stretch.enter(storing)
-	s.steps.changed(x, s.Clock)
+	l.changed(x, now)
 }
 
 // advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
@@ -43,7 +43,7 @@ func (s *State) advanceStore(x *stepRecord) {
 		if r.Code == OK && s.Task(task.ID) != nil {
 			r = refuse(Conflict, "another task has the ID %s", task.ID)
 		}
-		if !s.mayCreateCell(x, r) {
+		if !s.steps.mayCreateCell(x, r, s.Clock) {
 			return
 		}
 		s.createCell(x, task)
@@ -56,7 +56,7 @@ func (s *State) advanceStore(x *stepRecord) {
 
 // acceptStore keeps the checked delta of a store's task, and ends that task.
 func (s *State) acceptStore(x *stepRecord, t *TaskRecord, c *Complete) {
-	accepted := s.acceptance(t)
+	accepted := s.namespaces.acceptance(t)
 	if !c.Delta.Empty() {
 		accepted.Version++ // the worker has it already, and dropStretch takes it back
 		for _, it := range c.Delta.Put {
@@ -82,25 +82,25 @@ func decodeStaged(b []byte) (namespace string, c Delta) {
 }
 
 // takeStaged removes the delta of a member, if there is one. It first passes the delta to use.
-func (s *State) takeStaged(x *stepRecord, position int, use func(*Delta)) {
+func (l *stepStore) takeStaged(x *stepRecord, position int, chunks *chunkStore, use func(*Delta)) {
 	key := x.stagedKey(position)
-	b := s.rec.Get(key)
+	b := l.rec.Get(key)
 	if b == nil {
 		return
 	}
 	_, c := decodeStaged(b)
 	use(&c)
 	for _, it := range c.Put {
-		s.blobs.chunks.unpin(it.Manifest)
+		chunks.unpin(it.Manifest)
 	}
-	s.rec.Delete(key)
+	l.rec.Delete(key)
 }
 
 // advanceCommit applies the deltas of a decided store, and then closes the stretch.
 func (s *State) advanceCommit(x *stepRecord) {
 	h := &x.stretch
 	if s.mayDo(reporting) {
-		s.applyStaged(x, storePortions*s.portion())
+		s.applyStaged(x, storePortions*s.memory.portion())
 	}
 	if h.cursor < uint64(len(x.group)) {
 		return
@@ -109,7 +109,7 @@ func (s *State) advanceCommit(x *stepRecord) {
 	h.enter(closed)
 	h.halvings -= min(h.halvings, 1)
 	h.inRow = 0
-	s.storeRounds(x, x.round-1) // advanceLoop adds the present round if it is complete
+	s.steps.storeRounds(x, x.round-1, s.moment()) // advanceLoop adds the present round if it is complete
 }
 
 // applyStaged applies further deltas of a decided store, until they have changed so many bytes.
@@ -121,8 +121,8 @@ func (s *State) applyStaged(x *stepRecord, limit uint64) {
 		// The history and the trail name the last cell as the author.
 		author := &TaskRecord{ID: x.cellID(x.round, position), Namespace: x.group[position], Kind: Run, By: x.by}
 		author.options().step = x.newLink(0, h.cursor, 0)
-		s.takeStaged(x, position, func(c *Delta) { s.change(s.namespaces.get(author.Namespace), author, c) })
-		s.forgetCell(x, x.done, position)
+		s.steps.takeStaged(x, position, s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(author.Namespace), author, c) })
+		s.retention.forgetCell(x, x.done, position, s.moment())
 		h.cursor++
 	}
 }

@@ -87,24 +87,24 @@ func stepFailureKey(serial, sent uint64) string {
 }
 
 // failedInStep returns at most limit failed tasks of a step, in the order of stepLink.sent.
-func (s *State) failedInStep(x *stepRecord, from uint64, limit int) (list []*TaskRecord) {
+func (l taskTable) failedInStep(x *stepRecord, from uint64, limit int) (list []*TaskRecord) {
 	var ids []string
-	s.rec.Scan(failuresOfStep(x.serial), stepFailureKey(x.serial, from), func(_ string, b []byte) bool {
+	l.rec.Scan(failuresOfStep(x.serial), stepFailureKey(x.serial, from), func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
 	for _, id := range ids {
-		list = append(list, s.Task(id))
+		list = append(list, l.find(id))
 	}
 	return list
 }
 
 // cellAllowed checks a client's submission that names a step.
-func (s *State) cellAllowed(c *Submit) Result {
+func (l *stepStore) cellAllowed(c *Submit) Result {
 	if c.Step == "" {
 		return Result{Code: OK}
 	}
-	x := s.steps.find(c.Step)
+	x := l.find(c.Step)
 	if x == nil {
 		return refuse(NotFound, "there is no step %.200s", c.Step)
 	}
@@ -131,15 +131,15 @@ func (s *State) linkToStep(t *TaskRecord, c *Submit, parent *TaskRecord) {
 		s.steps.reopen(x, s.Clock)
 		x.sealed = false
 		t.options().step = x.newLink(0, uint64(x.positions[t.Namespace]), s.Order+1)
-		s.markForCell(x, x.positions[t.Namespace])
+		s.steps.markForCell(x, x.positions[t.Namespace], s.Level)
 	case parent.link() != nil && t.Origin() != "":
 		x := s.steps.of(parent)
 		t.Options.step = x.linkFrom(parent, s.Order+1)
-		s.recordSending(t, parent.Namespace, !x.canRestore(parent))
+		t.recordSending(parent.Namespace, !x.canRestore(parent), s.Level)
 		if x.isLoop() {
 			x.lendOptions(t, s.Level)
 			x.followMessage(t)
-			s.keepOrderOfSending(t)
+			s.latecomers.keepOrderOfSending(t, &s.steps)
 		}
 	case parent != nil && parent.link() == nil && s.Level >= recordedSteps:
 		mayBeCell := parent.Parent == "" && parent.Namespace != ""
@@ -177,7 +177,7 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 	}
 	s.Order++
 	reply.Options.step = x.linkFrom(request, s.Order)
-	s.recordSending(reply, request.Namespace, s.senderStays(x, request)) // the asking object wants it
+	reply.recordSending(request.Namespace, x.senderStays(request, s.tasks), s.Level) // the asking object wants it
 	s.steps.count(reply, 1)
 	if x.isLoop() {
 		s.changeDemand(reply, func() { x.lendOptions(reply, s.Level) })
@@ -187,15 +187,15 @@ func (s *State) linkReply(reply, request *TaskRecord) {
 
 // changeDemand lets a function change the needs and resources of a task that waits for others.
 func (s *State) changeDemand(t *TaskRecord, change func()) {
-	s.countAwaiting(t, -1)
+	s.namespaces.countAwaiting(t, -1)
 	s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequirement
 	change()
-	s.updateRequirement(t)
+	t.updateRequirement(s.placement)
 	s.updateBars(t)
 	if s.Level >= revisedShares { // a replica that loads the task derives its share from the new demand
 		s.updateSide(t)
 	}
-	s.countAwaiting(t, 1)
+	s.namespaces.countAwaiting(t, 1)
 }
 
 // count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
@@ -223,9 +223,9 @@ func addToCount[K comparable](counts map[K]int, key K, by int) {
 	}
 }
 
-// stepAllowsRetry checks that the step of a finished task still wants it.
-func (s *State) stepAllowsRetry(t *TaskRecord) Result {
-	if x := s.steps.of(t); x != nil && x.ending {
+// allowsRetry checks that the step of a finished task still wants it.
+func (l *stepStore) allowsRetry(t *TaskRecord) Result {
+	if x := l.of(t); x != nil && x.ending {
 		return refuse(Conflict, "step %s was undone or removed, so task %s must not run", x.id, t.ID)
 	}
 	return Result{Code: OK}
@@ -233,46 +233,46 @@ func (s *State) stepAllowsRetry(t *TaskRecord) Result {
 
 // rejoinStep opens the step of a failed task that runs again. If that step has expired or was
 // undone, the task has none.
-func (s *State) rejoinStep(t *TaskRecord) {
+func (l *stepStore) rejoinStep(t *TaskRecord, now int64) {
 	k := t.link()
 	if k == nil {
 		return
 	}
-	x := s.steps.find(k.id)
+	x := l.find(k.id)
 	if x == nil || x.serial != k.serial || x.undone {
 		t.Options.step = nil
 		return
 	}
-	s.steps.reopen(x, s.Clock)
+	l.reopen(x, now)
 	if x.isLoop() {
 		x.failed--
 	}
 }
 
 // enterStep counts a task that becomes live.
-func (s *State) enterStep(t *TaskRecord) {
-	x := s.steps.of(t)
+func (l *stepStore) enterStep(t *TaskRecord, now int64) {
+	x := l.of(t)
 	if x == nil {
 		return
 	}
-	s.steps.count(t, 1)
+	l.count(t, 1)
 	x.shared = x.shared || t.By != x.by
 	if t.isCell() {
 		x.expect(x.positions[t.Namespace], false)
 	}
-	s.stepEvent(t)
+	l.stepEvent(t, now)
 }
 
 // stepEvent lets the step of a task look at it again, if there is a step.
-func (s *State) stepEvent(t *TaskRecord) {
-	x := s.steps.of(t)
+func (l *stepStore) stepEvent(t *TaskRecord, now int64) {
+	x := l.of(t)
 	if x == nil {
 		return
 	}
 	if len(x.held) > 0 && t.isCell() && !x.isLoop() {
 		x.gates = append(x.gates, x.positions[t.Namespace])
 	}
-	s.steps.changed(x, s.Clock)
+	l.changed(x, now)
 }
 
 // leaveStep counts a task that has just become final.
@@ -283,8 +283,8 @@ func (s *State) leaveStep(t *TaskRecord) {
 	}
 	s.steps.count(t, -1)
 	k.phase = arriving
-	s.stepEvent(t)
-	s.leaveStretch(x, t)
+	s.steps.stepEvent(t, s.Clock)
+	s.steps.leaveStretch(x, t, s.Clock)
 	position, inGroup := x.positions[t.Namespace]
 	switch {
 	case k.void:
@@ -299,7 +299,7 @@ func (s *State) leaveStep(t *TaskRecord) {
 	case t.isCell():
 		x.parts[position] |= cellSucceeded
 	case x.parts[position]&cellSucceeded == 0:
-		if cell := s.tasks[x.cellID(0, position)]; cell == nil || cell.Order > t.Order { // an older cell has waited for it
+		if cell := s.tasks.byID[x.cellID(0, position)]; cell == nil || cell.Order > t.Order { // an older cell has waited for it
 			x.parts[position] |= cellOvertaken
 		}
 	}
@@ -331,7 +331,7 @@ func (s *State) storeFinished(t *TaskRecord) {
 }
 
 // forgetFinished removes a finished task.
-func (s *State) forgetFinished(t *TaskRecord) {
-	s.retention.removeRetained(t)
-	s.retention.releaseFinished(t, s.moment())
+func (r *retentionStore) forgetFinished(t *TaskRecord, at moment) {
+	r.removeRetained(t)
+	r.releaseFinished(t, at)
 }

@@ -242,7 +242,7 @@ func TestFailedLoopStaysUntilItsRemoval(t *testing.T) {
 	s.wait(2 * MaxKeep)
 	s.refused(&RemoveTask{ID: failed}, Conflict, "cannot continue without")
 	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
-	if s.state.Task(failed) != nil || len(s.state.tasks)+len(s.state.Loops(nil)) > 0 {
+	if s.state.Task(failed) != nil || len(s.state.tasks.byID)+len(s.state.Loops(nil)) > 0 {
 		t.Error("a part of the loop is left")
 	}
 }

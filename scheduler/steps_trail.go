@@ -152,7 +152,7 @@ func (s *State) followChange(n *NamespaceRecord, t *TaskRecord, c *Delta) {
 	l := d.trailOf(n)
 	isLook := t.Kind == Run && len(l.steps) > 0 && d.onlyImports(n, c)
 	switch {
-	case !isLook && x == nil && s.countsAsRepair(l, t):
+	case !isLook && x == nil && s.steps.countsAsRepair(l, t, s.Level):
 		s.addRepair(l, n, t)
 		d.saveItems(l, n, c)
 	case t.Kind != Run:
@@ -209,7 +209,7 @@ func (s *State) extendTrail(l *trail, n *NamespaceRecord, x *stepRecord, t *Task
 	if !n.hasTrail {
 		l.since = s.Order
 	}
-	isRepair := !x.isLoop() && s.countsAsRepair(l, t)
+	isRepair := !x.isLoop() && s.steps.countsAsRepair(l, t, s.Level)
 	l.steps = append(l.steps, trailStep{serial: x.serial, base: n.Version, complete: true, isRepair: isRepair})
 	return true
 }

@@ -30,27 +30,27 @@ func (x *stepRecord) has(name string) bool {
 
 // senderStays reports whether a task of a step is a message whose sender an undo does not restore.
 // A message of an earlier level has no record of that. If its sender has expired too, it stays.
-func (s *State) senderStays(x *stepRecord, t *TaskRecord) bool {
+func (x *stepRecord) senderStays(t *TaskRecord, tasks taskTable) bool {
 	switch {
 	case t.isCell():
 		return false
 	case t.sending().knowsSender():
 		return t.sending().stays
 	}
-	if parent := s.Task(t.Parent); parent != nil {
+	if parent := tasks.find(t.Parent); parent != nil {
 		return !x.canRestore(parent)
 	}
 	return t.link().wave > 1
 }
 
 // undoKeeps reports whether the end of a step keeps one of its live or failed tasks.
-func (s *State) undoKeeps(x *stepRecord, t *TaskRecord) bool {
-	return s.Level >= keptMessages && x.undone && s.senderStays(x, t)
+func (x *stepRecord) undoKeeps(t *TaskRecord, tasks taskTable, level uint64) bool {
+	return level >= keptMessages && x.undone && x.senderStays(t, tasks)
 }
 
 // outlastsUndo reports whether a live task of an ending step continues.
-func (s *State) outlastsUndo(x *stepRecord, t *TaskRecord) bool {
-	return s.undoKeeps(x, t) && !slices.ContainsFunc(t.orderedLines(), x.has)
+func (x *stepRecord) outlastsUndo(t *TaskRecord, tasks taskTable, level uint64) bool {
+	return x.undoKeeps(t, tasks, level) && !slices.ContainsFunc(t.orderedLines(), x.has)
 }
 
 // releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
@@ -63,7 +63,7 @@ func (s *State) releaseMessagesOf(x *stepRecord) {
 		if !s.mayDo(stepping) {
 			return
 		}
-		s.spend(stepping, t)
+		s.entry.spend(stepping, t)
 		s.steps.count(t, -1)
 		t.Options.step = nil
 		s.touch(t)
@@ -73,10 +73,10 @@ func (s *State) releaseMessagesOf(x *stepRecord) {
 
 // keepFailed takes a failed or cancelled message out of an undone step. It then expires, and can be
 // retried or removed, like any other task.
-func (s *State) keepFailed(x *stepRecord, t *TaskRecord) {
-	s.rec.Delete(stepFailureKey(x.serial, t.link().sent))
+func (x *stepRecord) keepFailed(t *TaskRecord, rec Records) {
+	rec.Delete(stepFailureKey(x.serial, t.link().sent))
 	t.Options.step = nil
-	s.rec.Put("t/"+t.ID, t.append(nil))
+	rec.Put("t/"+t.ID, t.append(nil))
 	x.tookBack = true
 	x.kept++
 }

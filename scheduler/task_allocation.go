@@ -48,18 +48,18 @@ func (s *State) pauseForAnotherMachine(t *TaskRecord) int64 {
 	if w := s.workers.get(t.Worker); s.Level >= pausesInAllAllocations && w != nil && w.isAllocation() {
 		inAllocations = true
 	}
-	if j := s.talliedJob(t); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
+	if j := s.jobs.talliedJob(t, s.Level); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
 		return machinePause
 	}
 	return 0
 }
 
 // withAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for labels or a handler itself.
-func (s *State) withAllocationLabel(c *Submit, parent *TaskRecord) *Submit {
+func (c *Submit) withAllocationLabel(parent *TaskRecord, level uint64) *Submit {
 	if c.Job == "" || parent.Options == nil {
 		return c
 	}
-	i := slices.IndexFunc(parent.Options.Needs, func(need string) bool { return isAllocationLabel(need, s.Level) })
+	i := slices.IndexFunc(parent.Options.Needs, func(need string) bool { return isAllocationLabel(need, level) })
 	if i < 0 {
 		return c
 	}

@@ -30,11 +30,11 @@ func (s *State) SetDetached(c *Submit) {
 }
 
 // markCaller marks a new call if its token has the role call.
-func (s *State) markCaller(t *TaskRecord) {
+func (a *accessControl) markCaller(t *TaskRecord) {
 	if !t.callsMethod() {
 		return
 	}
-	if token := s.Token(t.By); token != nil && token.Role == RoleCall {
+	if token := a.token(t.By); token != nil && token.Role == RoleCall {
 		t.Options.caller |= callerOnlyCalls
 	}
 }
@@ -91,8 +91,8 @@ func (t *TaskRecord) Heard() (heard, final bool) {
 
 // markLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries
 // overwrite NotBefore, so that cannot tell it later.
-func (s *State) markLateStart(t *TaskRecord) {
-	if t.NotBefore > s.Clock && t.isClientCall() {
+func (t *TaskRecord) markLateStart(now int64) {
+	if t.NotBefore > now && t.isClientCall() {
 		t.Options.startsLate = true
 	}
 }

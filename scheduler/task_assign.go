@@ -27,10 +27,10 @@ func (s *State) enqueueNamespace(n *NamespaceRecord) {
 	}
 }
 
-// dequeueNamespace is the opposite of enqueueNamespace. Call it before the first task of a line changes.
-func (s *State) dequeueNamespace(n *NamespaceRecord) {
+// dequeue is the opposite of State.enqueueNamespace. Call it before the first task of a line changes.
+func (n *NamespaceRecord) dequeue(p *placement.Placement) {
 	if len(n.tasks) > 0 && !n.tasks[0].IsTransaction() {
-		s.placement.Dequeue(&n.tasks[0].placing)
+		p.Dequeue(&n.tasks[0].placing)
 	}
 }
 
@@ -39,7 +39,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	d := s.limitsOf(t)
+	d := s.jobs.limitsOf(t, s.Level)
 	d.Needs, d.Avoid = s.access.tokens.needsOf(t), s.health.avoided(t)
 	d.Pool = t.deployedPool()
 	if side := t.ownSide(s.Level); side != 0 {
@@ -50,9 +50,9 @@ func (s *State) joinPlacement(t *TaskRecord) {
 }
 
 // limitsOf returns the part of a task's demand for which its attempts are booked.
-func (s *State) limitsOf(t *TaskRecord) placement.Demand {
-	j := s.jobs[t.Job]
-	d := placement.Demand{JobLimit: j.limitOf(t), Share: j.shareOf(t, s.Level)}
+func (l *jobTable) limitsOf(t *TaskRecord, level uint64) placement.Demand {
+	j := l.open[t.Job]
+	d := placement.Demand{JobLimit: j.limitOf(t), Share: j.shareOf(t, level)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Requirement = o.Queue, o.Key, t.requirement()
 	}
@@ -85,26 +85,26 @@ func (s *State) assignCandidates() (barred bool) {
 		n := s.namespaces.get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
 		prefer.Until = t.neededUntil(s.Clock)
-		switch w := s.preferHolder(n, t, s.placement.Take(next, prefer), prefer); {
+		switch w := s.namespaces.preferHolder(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
 		case s.mustHold(t):
 			s.skip(t)
-		case s.hasDraft(t):
+		case s.steps.hasDraft(t):
 			barred = !s.placeOnDraft(n, t) || barred
 		case s.putsOffAvoiding(t):
 			s.skip(t)
 			s.pending.avoids = true
 		case s.health.hold(t, w):
-			s.spend(avoiding, t)
+			s.entry.spend(avoiding, t)
 			s.touch(t)
 			s.addCandidate(t)
-		case s.isUntriedAdvance(t, w.Owner.(*Worker)), s.isExcessAdvance(t, w.Owner.(*Worker)):
+		case s.jobs.isUntriedAdvance(t, w.Owner.(*Worker), s.Level), s.workers.isExcessAdvance(t, w.Owner.(*Worker), s.Level):
 			s.workers.stopAheadIn(w.Owner.(*Worker), t.placing.Pool())
 			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
 			s.bar(t, w.Owner.(*Worker).By)
 			barred = true
-		case s.cannotLoad(w.Owner.(*Worker), t):
+		case s.namespaces.cannotLoad(w.Owner.(*Worker), t, s.Level):
 			s.bar(t, earlyWorkers)
 			barred = true
 		case t.standing() == aside:

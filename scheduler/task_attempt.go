@@ -4,7 +4,7 @@ func (s *State) complete(c *Complete) Result {
 	for _, child := range c.Submits {
 		s.makeWayFor(child)
 	}
-	t := s.tasks[c.Task]
+	t := s.tasks.byID[c.Task]
 	if t.SecondAttempt() != nil {
 		return s.completeOneOfTwo(t, c)
 	}
@@ -16,7 +16,7 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 	if t == nil || t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
 		return refuse(Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
 	}
-	if s.followsPostponed(t) {
+	if s.namespaces.followsPostponed(t) {
 		return s.postponeReport(t)
 	}
 	n := s.namespaces.get(t.Home())
@@ -51,7 +51,7 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 		return r
 	}
 	s.revokeLoser(t, c)
-	s.recordUsage(t, c.Usage)
+	s.jobs.recordUsage(t, c.Usage, s.Level)
 	if c.Yield != nil {
 		if !s.mayYield(t, c) {
 			s.discardAttempt(t, c)
@@ -66,10 +66,10 @@ func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Resu
 // carryOutVerdict ends a running attempt. n is the namespace in which it has run, or nil.
 func (s *State) carryOutVerdict(t *TaskRecord, n *NamespaceRecord, v verdict) {
 	c := v.report
-	s.workers.measureReport(t, c.Status, s.weightOf(t, c.Duration))
+	s.workers.measureReport(t, c.Status, t.weightOf(c.Duration, s.Level))
 	if v.succeeds() && !t.mustKeepOrder() {
 		if wait := s.waitOfReport(t, c, v.children); wait != nil {
-			s.emit(s.acceptance(t))
+			s.emit(s.namespaces.acceptance(t))
 			s.awaitMemory(t, wait)
 			return
 		}
@@ -83,7 +83,7 @@ func (s *State) carryOutVerdict(t *TaskRecord, n *NamespaceRecord, v verdict) {
 			s.keepChanges(n, t, c)
 		}
 	}
-	s.emit(s.acceptance(t)) // after the changes, because it names the new version
+	s.emit(s.namespaces.acceptance(t)) // after the changes, because it names the new version
 	switch {
 	case s.divides(t, c.Status, v.parts):
 		s.divide(t, c, v.parts)
@@ -97,9 +97,9 @@ func (s *State) carryOutVerdict(t *TaskRecord, n *NamespaceRecord, v verdict) {
 }
 
 // acceptance returns the effect that answers the report of a running task, with the version that its namespace has now.
-func (s *State) acceptance(t *TaskRecord) Effect {
+func (d *namespaceStore) acceptance(t *TaskRecord) Effect {
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
-	if n := s.namespaces.get(t.Home()); n != nil {
+	if n := d.get(t.Home()); n != nil {
 		e.Version = n.Version
 	}
 	return e
@@ -109,8 +109,8 @@ func (s *State) acceptance(t *TaskRecord) Effect {
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.retention.observer.Reported(t, c)
 	s.blocked.dropCondition(t)
-	s.tallyReport(t, c)
-	s.journalReport(t, c)
+	s.jobs.tallyReport(t, c, s.Level)
+	s.steps.journalReport(t, c, s.Level)
 	t.inputsDone = c.InputsDone
 	if keepsFailedFiles(t, c, s.Level) {
 		s.blobs.holdOutputFiles(t, c.Files)
@@ -120,11 +120,11 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		if c.Access != nil {
 			s.applyWrites(t, c.Access)
 		}
-		s.countVote(t, c)
+		s.steps.countVote(t, c)
 		s.recordDuplicates(t, c.Submits, children)
-		s.recordPassedKey(t, children)
-		s.explainEndedSubtasks(t, c.Submits, children)
-		replaced := s.recordTies(t, c)
+		s.tasks.recordPassedKey(t, children, s.moment())
+		s.tasks.explainEndedSubtasks(t, c.Submits, children, s.Level)
+		replaced := s.retention.recordTies(t, c)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.subtaskToken())
 		}
@@ -135,7 +135,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.recordNamedFiles(c.Named)
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
-		s.countDiscarded(t, c.Discarded)
+		s.jobs.countDiscarded(t, c.Discarded, s.Level)
 		if c.Removes {
 			s.remarkOnRemoval(t, t.Namespace)
 			s.remarkOnEndedRequests(t, t.Namespace)
@@ -149,7 +149,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.finish(t, Cancelled, c.Outcome)
 	case Snoozed:
 		t.inputsDone = 0 // only the last attempt counts
-		s.explainSnooze(t, c.Cause)
+		t.explainSnooze(c.Cause, s.Level)
 		s.snooze(t, c.Wait)
 	case Unfit, Disturbed:
 		t.inputsDone = 0
@@ -160,7 +160,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	default:
 		t.Failures++
 		t.addFailure(decodeFailure(c.Cause), c.Cause)
-		hasRetry := t.Failures <= t.Retries && s.stretchOf(t) == nil // a stretch repeats as a whole
+		hasRetry := t.Failures <= t.Retries && s.steps.stretchOf(t) == nil // a stretch repeats as a whole
 		if c.Status == Failure && hasRetry && !t.Cancelling {
 			t.inputsDone = 0
 			t.keepOutcome(c.Outcome, s.Level)
@@ -168,7 +168,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		} else {
 			t.LargeResult = c.LargeResult // results of the inputs that did not fail
 			if c.InputsDone > 0 {
-				s.countDiscarded(t, c.Discarded)
+				s.jobs.countDiscarded(t, c.Discarded, s.Level)
 			}
 			s.countFailedInputs(t, c.FailedInputs)
 			s.finish(t, Failed, c.Outcome)
@@ -199,10 +199,10 @@ func (s *State) returnAttempts(c *Return) Result {
 		s.stopAheadAfter(w, c.Attempts)
 	}
 	for _, a := range c.Attempts {
-		switch t := s.attemptOn(w, a); {
+		switch t := s.tasks.attemptOn(w, a); {
 		case t == nil:
 		case s.hasRival(t):
-			s.endOneOfTwo(s.tasks[t.ID], a.Number, Revoked, "")
+			s.endOneOfTwo(s.tasks.byID[t.ID], a.Number, Revoked, "")
 		default:
 			s.revokeFollowers(t)
 			if s.endIfCancelling(t) {
@@ -211,7 +211,7 @@ func (s *State) returnAttempts(c *Return) Result {
 			isCutShort := s.countReturn(w, t)
 			s.requeueWithSuccessors(t)
 			if isCutShort {
-				s.recordNeededTime(w, t)
+				t.recordNeededTime(w, s.placement, s.moment())
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func (s *State) returnAttempts(c *Return) Result {
 }
 
 func (s *State) cancel(c *Cancel) Result {
-	t := s.tasks[c.ID]
+	t := s.tasks.byID[c.ID]
 	if t == nil {
 		if s.rec.Get("t/"+c.ID) != nil {
 			return s.cancelFinished(c.ID)

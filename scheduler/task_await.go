@@ -27,7 +27,7 @@ func (c *Hear) AppendTo(b []byte) []byte {
 }
 
 func (s *State) detach(c *Detach) Result {
-	t := s.tasks[c.ID]
+	t := s.tasks.byID[c.ID]
 	if s.Level < finalAnswers || t == nil || t.Source() != source.Call {
 		return Result{Code: Duplicate}
 	}

@@ -62,19 +62,19 @@ func (s *State) cancelCalls(n pendingEvent, calls []*TaskRecord) (left []*TaskRe
 
 // cancelCall cancels a live call at once, also if it runs.
 func (s *State) cancelCall(t *TaskRecord, n *pendingEvent) {
-	s.spend(cancelling, t)
+	s.entry.spend(cancelling, t)
 	if t.State == Running {
 		s.revokeWithSuccessors(t)
 	}
-	s.applyCause(t, n)
+	s.live.applyCause(t, n, s.Level)
 	s.finish(t, Cancelled, nil)
 }
 
 // applyCause records the reason of a cancellation in a task that ends in this entry.
-func (s *State) applyCause(t *TaskRecord, n *pendingEvent) {
+func (l *liveList) applyCause(t *TaskRecord, n *pendingEvent, level uint64) {
 	t.addCause(n.cause())
 	if n.isOwnRemoval() {
-		s.dismissMessage(t)
+		l.dismissMessage(t, level)
 	}
 }
 
@@ -98,9 +98,9 @@ func (s *State) cancelMoreCalls() {
 }
 
 // cancellationOf returns the unfinished cancellation that will end a task, or nil.
-func (s *State) cancellationOf(t *TaskRecord) *pendingEvent {
-	for i := range s.pending.cancelled.list {
-		if n := &s.pending.cancelled.list[i]; n.cancels(t) {
+func (p *pendingChanges) cancellationOf(t *TaskRecord) *pendingEvent {
+	for i := range p.cancelled.list {
+		if n := &p.cancelled.list[i]; n.cancels(t) {
 			return n
 		}
 	}

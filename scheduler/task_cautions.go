@@ -21,10 +21,10 @@ func (s *State) Cautions(t *TaskRecord, now int64) (codes []string, refusal stri
 	}
 	add(caution.Seen, t.mayBeSeen())
 	add(caution.Unique, t.Options.unique() != nil)
-	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && s.startOfRetry(t) == 0)
+	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && t.startOfRetry(s.moment()) == 0)
 	add(caution.Late, t.Deadline() > 0 && t.Deadline() <= now)
 	add(caution.Once, t.lossLimit() == 1 || t.failure().kind == source.Interrupted)
-	add(caution.NoNamespace, s.retryCreatesNamespace(t))
+	add(caution.NoNamespace, s.namespaces.retryCreatesNamespace(t))
 	add(caution.Refused, refusal != "")
 	return codes, refusal
 }
@@ -44,11 +44,11 @@ func (t *TaskRecord) mayBeSeen() bool {
 	return t.Source() == source.Job || t.mayLackWait()
 }
 
-func (s *State) retryCreatesNamespace(t *TaskRecord) bool {
+func (d *namespaceStore) retryCreatesNamespace(t *TaskRecord) bool {
 	if t.Namespace == "" || t.Kind == Drop {
 		return false
 	}
-	n := s.namespaces.get(t.Namespace)
+	n := d.get(t.Namespace)
 	return n == nil || !n.Exists()
 }
 

@@ -15,14 +15,14 @@ const (
 )
 
 // depthAllowed checks that the chains of a task's submissions are not too long.
-func (s *State) depthAllowed(t *TaskRecord, submits []*Submit) Result {
-	if t.Depth < maxDepth(s.Level, submits) {
+func (t *TaskRecord) depthAllowed(submits []*Submit, at moment) Result {
+	if t.Depth < maxDepth(at.level, submits) {
 		return Result{Code: OK}
 	}
-	if s.Level < endlessTimers {
+	if at.level < endlessTimers {
 		return refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
 	}
-	if slices.ContainsFunc(submits, func(c *Submit) bool { return !s.isTimerLink(c, t) }) {
+	if slices.ContainsFunc(submits, func(c *Submit) bool { return !c.isTimerLink(t, at) }) {
 		return refuse(Limit, "the task is step %d of a chain, which is the limit: end the recursion, or give its subtasks a delay", t.Depth)
 	}
 	return Result{Code: OK}
@@ -41,27 +41,27 @@ func maxDepth(level uint64, submits []*Submit) uint32 {
 
 // isTimerLink reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
 // have passed already, because a link can take longer than the period of its timer.
-func (s *State) isTimerLink(c *Submit, parent *TaskRecord) bool {
-	startsLater := c.Options != nil && c.Options.At > 0 && s.logTime(c.Options.At) > parent.Submitted
+func (c *Submit) isTimerLink(parent *TaskRecord, at moment) bool {
+	startsLater := c.Options != nil && c.Options.At > 0 && at.logTime(c.Options.At) > parent.Submitted
 	return c.Delay > 0 || startsLater
 }
 
 // restartsChain reports whether a subtask begins the count of its chain again.
-func (s *State) restartsChain(c *Submit, parent *TaskRecord) bool {
-	return s.Level >= endlessTimers && parent.Depth >= MaxDepth && s.isTimerLink(c, parent)
+func (c *Submit) restartsChain(parent *TaskRecord, at moment) bool {
+	return at.level >= endlessTimers && parent.Depth >= MaxDepth && c.isTimerLink(parent, at)
 }
 
 // depthOf returns the Depth of a new subtask. It is never 0, which means that a client has submitted the task.
-func (s *State) depthOf(c *Submit, parent *TaskRecord) uint32 {
-	if s.restartsChain(c, parent) {
+func (c *Submit) depthOf(parent *TaskRecord, at moment) uint32 {
+	if c.restartsChain(parent, at) {
 		return 1
 	}
 	return parent.Depth + 1
 }
 
 // withoutOldTrace returns a submission without the trace of its parent if it restarts its chain.
-func (s *State) withoutOldTrace(c *Submit, parent *TaskRecord) *Submit {
-	if c.Options == nil || !s.restartsChain(c, parent) {
+func (c *Submit) withoutOldTrace(parent *TaskRecord, at moment) *Submit {
+	if c.Options == nil || !c.restartsChain(parent, at) {
 		return c
 	}
 	x, o := *c, *c.Options

@@ -32,7 +32,7 @@ func handling(name string, u *UniqueKey) *TaskOptions {
 // end reports on a task as soon as it runs, and returns its record.
 func (s series) end(id string, status Status, submits ...*Submit) *TaskRecord {
 	s.t.Helper()
-	x := s.state.tasks[id]
+	x := s.state.tasks.byID[id]
 	if x == nil {
 		s.t.Fatalf("task %s is not live", id)
 	}
@@ -65,7 +65,7 @@ func TestLimitsOfChains(t *testing.T) {
 		"timer at the previous level": {level: before, depth: MaxDepth, delay: 1},
 	} {
 		s := newSeries(t, c.level, handling("new", nil))
-		s.state.tasks["a"].Depth = c.depth
+		s.state.tasks.byID["a"].Depth = c.depth
 		s.state.Advance(3 * second)
 		o := handling("new", nil)
 		o.At = c.at
@@ -97,7 +97,7 @@ func TestEndlessTimer(t *testing.T) {
 		}
 		s.end(alert.ID, Success)
 		id = tick.ID
-		if s.state.tasks[id].Options.Trace == "" {
+		if s.state.tasks.byID[id].Options.Trace == "" {
 			newTraces = append(newTraces, i)
 		}
 	}

@@ -28,8 +28,8 @@ const (
 const maxBroadcast = 2000
 
 // submitLimit returns the greatest number of submissions in one report.
-func (s *State) submitLimit() int {
-	if s.Level < broadcasts {
+func submitLimit(level uint64) int {
+	if level < broadcasts {
 		return MaxSubmits
 	}
 	return maxBroadcast
@@ -86,11 +86,11 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	switch {
 	case len(submits) == 0:
 		return nil, Result{Code: OK}
-	case len(submits) > s.submitLimit():
-		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), s.submitLimit())
+	case len(submits) > submitLimit(s.Level):
+		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), submitLimit(s.Level))
 	}
-	confined := s.confinementBelow(t)
-	if r := firstRefusal(s.depthAllowed(t, submits), confined.allowed()); r.Code != OK {
+	confined := s.access.confinementBelow(t, s.Level)
+	if r := firstRefusal(t.depthAllowed(submits, s.moment()), confined.allowed()); r.Code != OK {
 		return nil, r
 	}
 	b := s.newBatch()
@@ -102,11 +102,11 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		}
 		r := Result{Code: OK}
 		if t.Options.workKind().Name != kinds.Program { // a program brings its code without being asked
-			r = s.ownCodeAllowed(c)
+			r = s.deployments.ownCodeAllowed(c)
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
-		c = s.withAllocationLabel(c, t)
-		c = s.withoutOldTrace(c, t).withConfinement(confined)
+		c = c.withAllocationLabel(t, s.Level)
+		c = c.withoutOldTrace(t, s.moment()).withConfinement(confined)
 		if r.Code == OK {
 			r = s.childAllowed(t, c, b)
 		}
@@ -191,22 +191,22 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = s.hasWorkOf(t, c)
+		same = s.deployments.hasWorkOf(t, c)
 	} else {
 		x := b.taken[c.ID]
-		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.sameKindAndFiles(c, x.Options)
+		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.deployments.sameKindAndFiles(c, x.Options)
 	}
 	if !same {
-		return s.refuseUsedID(c.ID)
+		return s.tasks.refuseUsedID(c.ID, s.Level)
 	}
 	return Result{Code: Duplicate}
 }
 
 // refuseUsedID returns the conflict of a subtask whose ID stands for other work. With the longest ID,
 // each text still fits into MaxCauseBytes.
-func (s *State) refuseUsedID(id string) Result {
-	switch t := s.Task(id); {
-	case s.Level < describedConflicts:
+func (l taskTable) refuseUsedID(id string, level uint64) Result {
+	switch t := l.find(id); {
+	case level < describedConflicts:
 		return refuse(Conflict, "task %s exists with other code or input: use another ID", id)
 	case t == nil:
 		return refuse(Conflict, "the task submits the ID %s a second time, with other code or input", id)
@@ -216,15 +216,15 @@ func (s *State) refuseUsedID(id string) Result {
 }
 
 // hasWorkOf reports whether a task has the same code and input as a submission.
-func (s *State) hasWorkOf(t *TaskRecord, c *Submit) bool {
-	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && s.sameKindAndFiles(c, t.Options)
+func (l *deploymentList) hasWorkOf(t *TaskRecord, c *Submit) bool {
+	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && l.sameKindAndFiles(c, t.Options)
 }
 
 // sameKindAndFiles compares a submission with the options of another task in its namespace. The deployment chooses the
 // code of its calls, so only their arguments count.
-func (s *State) sameKindAndFiles(c *Submit, other *TaskOptions) bool {
+func (l *deploymentList) sameKindAndFiles(c *Submit, other *TaskOptions) bool {
 	asked, had := c.Options.attached(), other.attached()
-	if s.deploymentFor(c) != nil {
+	if l.deploymentFor(c) != nil {
 		asked, had = asked.onlyInput(), had.onlyInput()
 	}
 	return c.Options.workKind().Stated() == other.workKind().Stated() && sameAttachments(asked, had)
@@ -248,7 +248,7 @@ type batch struct {
 }
 
 func (s *State) newBatch() *batch {
-	return &batch{s: s, live: len(s.tasks), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
+	return &batch{s: s, live: len(s.tasks.byID), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
 		queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
 		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }

@@ -92,7 +92,7 @@ func TestReportLimits(t *testing.T) {
 		"broadcast":  {submits: many(maxBroadcast+1, 0, ""), full: func(s *State) { s.Level = broadcasts }, want: "the limit is 2000"},
 		"bytes":      {submits: many(100, MaxSubmitBytes/100, ""), want: fmt.Sprint("the limit is ", MaxSubmitBytes)},
 		"body":       {submits: many(1, MaxBodyBytes+1, ""), want: "submission 1: the task's body"},
-		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks["a"].Depth = MaxDepth }, want: "the task has 1000 parents"},
+		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks.byID["a"].Depth = MaxDepth }, want: "the task has 1000 parents"},
 		"unfinished": {submits: many(9, 0, ""), full: func(s *State) { crowd(s, MaxLive-8) }, want: fmt.Sprintf("submission 9: %d tasks are waiting", MaxLive)},
 		"queue": {submits: many(9, 0, "n"), full: func(s *State) {
 			s.namespaces.byName["n"] = &NamespaceRecord{Name: "n", tasks: make([]*TaskRecord, MaxNamespaceQueue-8)}
@@ -111,7 +111,7 @@ func TestReportLimits(t *testing.T) {
 		if c.full != nil {
 			c.full(s)
 		}
-		live := len(s.tasks)
+		live := len(s.tasks.byID)
 		if r := s.Step(report); r.Code != OK {
 			t.Errorf("%s: the report is answered with %v %s", name, r.Code, r.Detail)
 		}
@@ -119,15 +119,15 @@ func TestReportLimits(t *testing.T) {
 		if a.State != Failed || len(a.Causes) != 1 || !strings.Contains(a.Causes[0], c.want) {
 			t.Errorf("%s: the task is %s %q, want %q", name, a.State, a.Causes, c.want)
 		}
-		if len(s.tasks) != live-1 || s.Task("c0") != nil {
+		if len(s.tasks.byID) != live-1 || s.Task("c0") != nil {
 			t.Errorf("%s: something was submitted", name)
 		}
 	}
 }
 
 func crowd(s *State, n int) {
-	for i := len(s.tasks); i < n; i++ {
-		s.tasks[fmt.Sprint("x", i)] = nil
+	for i := len(s.tasks.byID); i < n; i++ {
+		s.tasks.byID[fmt.Sprint("x", i)] = nil
 	}
 }
 
@@ -139,8 +139,8 @@ func TestReportsToTheLimit(t *testing.T) {
 		report.Submits = append(report.Submits, &Submit{ID: fmt.Sprint("a/", i), Kind: Run, Body: make([]byte, MaxSubmitBytes/MaxSubmits-5)})
 	}
 	s.Step(report)
-	if len(s.tasks) != MaxSubmits {
-		t.Fatalf("%d tasks were submitted: %q", len(s.tasks), s.Task("a").Causes)
+	if len(s.tasks.byID) != MaxSubmits {
+		t.Fatalf("%d tasks were submitted: %q", len(s.tasks.byID), s.Task("a").Causes)
 	}
 	s, report = runningParent(t)
 	for i := 1; s.Task(report.Task).Depth < MaxDepth; i++ {
@@ -186,7 +186,7 @@ func TestExistingDerivedID(t *testing.T) {
 	s.rec.Delete("t/a") // as if the task had expired
 	s.Step(&WorkerUp{Worker: "v", Incarnation: 1, Slots: 1})
 	submitted(t, s, Submit{ID: "a"}, OK, "")
-	report.Worker = s.tasks["a"].Worker
+	report.Worker = s.tasks.byID["a"].Worker
 	s.Step(report)
 	if a := s.Task("a"); a.State != Failed || !strings.Contains(a.Causes[0], "conflict: submission 1: there is a task a/1") {
 		t.Errorf("the task is %s %q", a.State, a.Causes)

@@ -33,7 +33,7 @@ func (t *TaskRecord) Circling() bool {
 // countReturn counts the current attempt of a task if its worker returns it because the worker stops, and reports whether it has.
 func (s *State) countReturn(w *Worker, t *TaskRecord) bool {
 	ran := s.Clock - t.Began()
-	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.follows(t) {
+	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.namespaces.follows(t) {
 		return false
 	}
 	s.checkpoints.countCutShort(t)

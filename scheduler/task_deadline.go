@@ -86,7 +86,7 @@ func (s *State) failOverdue() {
 	for t := s.deadlines.first(); !leavesSome && t != nil && t.Deadline() <= s.Clock; t = s.deadlines.first() {
 		s.deadlines.remove(t)
 		late = append(late, t)
-		s.spend(expiring, t)
+		s.entry.spend(expiring, t)
 		leavesSome = !s.mayDo(expiring)
 	}
 	if leavesSome {

@@ -100,7 +100,7 @@ func (s *State) startDelayed() {
 	if s.pending.redating.by != 0 { // the heap has times of two calendars
 		return
 	}
-	if limit := int(s.portion()); s.Level < portions || s.delayed.dueBytes(0, s.Clock, limit) <= limit {
+	if limit := int(s.memory.portion()); s.Level < portions || s.delayed.dueBytes(0, s.Clock, limit) <= limit {
 		s.pending.lag = 0
 	}
 	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
@@ -112,7 +112,7 @@ func (s *State) startDelayed() {
 			t.NotBefore--
 			s.pending.lag = s.Clock - t.NotBefore
 			s.touch(t)
-			s.spend(starting, t)
+			s.entry.spend(starting, t)
 		}
 		s.endDelay(t)
 	}

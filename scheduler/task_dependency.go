@@ -78,7 +78,7 @@ func (s *State) afterAllowed(id string, o *Timing, b *batch) Result {
 		switch {
 		case x == id:
 			return refuse(Invalid, "task %s would wait for itself: a cycle", id)
-		case s.tasks[x] == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
+		case s.tasks.byID[x] == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
 			return refuse(NotFound, "there is no task %s to wait for", x)
 		case len(s.dependencies.waiting[x])+b.waitingFor(x) >= MaxDependents:
 			return crowded("%d tasks wait for task %s, which is the limit", MaxDependents, x)
@@ -89,7 +89,7 @@ func (s *State) afterAllowed(id string, o *Timing, b *batch) Result {
 
 // recordEndStates stores the current states of the tasks on which t depends. A removed task keeps
 // its stored state, unless it was not final then.
-func (s *State) recordEndStates(t *TaskRecord) {
+func (t *TaskRecord) recordEndStates(tasks taskTable) {
 	o := t.Options
 	if o == nil || len(o.After) == 0 {
 		return
@@ -97,7 +97,7 @@ func (s *State) recordEndStates(t *TaskRecord) {
 	ended := make([]byte, len(o.After))
 	copy(ended, o.endStates)
 	for i, id := range o.After {
-		if x := s.Task(id); x != nil {
+		if x := tasks.find(id); x != nil {
 			ended[i] = endState(x)
 		} else if ended[i] == stillLive {
 			ended[i] = isGone
@@ -277,30 +277,30 @@ func (s *State) mustWait(t *TaskRecord) bool {
 // startWaiting makes a task wait for the tasks on which it depends.
 func (s *State) startWaiting(t *TaskRecord) {
 	t.awaiting = true
-	s.countAwaiting(t, 1)
+	s.namespaces.countAwaiting(t, 1)
 	s.dependencies.wait(t)
 }
 
 // stopWaiting ends the waiting of a task.
 func (s *State) stopWaiting(t *TaskRecord) {
 	t.awaiting = false
-	s.countAwaiting(t, -1)
+	s.namespaces.countAwaiting(t, -1)
 	s.dependencies.stop(t)
 	if t.isWithheld() {
-		s.leaveGate(t)
+		s.latecomers.leaveGate(t, &s.steps)
 	}
 	if t.isLatecomer() {
 		s.latecomers.remove(t)
-		s.countLateCell(t, -1)
+		s.steps.countLateCell(t, -1)
 	}
 	s.latecomers.leaveRoute(t)
 }
 
 // countAwaiting adds by to the numbers of tasks that wait for others, in the queue and in the
 // namespace of a task.
-func (s *State) countAwaiting(t *TaskRecord, by int) {
+func (d *namespaceStore) countAwaiting(t *TaskRecord, by int) {
 	t.placing.CountDeferred(by)
-	if n := s.namespaces.get(t.Home()); n != nil {
+	if n := d.get(t.Home()); n != nil {
 		n.delayed += int32(by)
 	}
 }
@@ -317,8 +317,8 @@ func (s *State) updateDependents(end pendingEvent) {
 		return
 	}
 	for _, t := range s.dependencies.take(end) {
-		s.spend(informing, t)
-		if t.Source() == source.Reply && !s.hasOutcomeFor(t) {
+		s.entry.spend(informing, t)
+		if t.Source() == source.Reply && !s.tasks.hasOutcomeFor(t) {
 			s.dependencies.waitAgain(t)
 			continue
 		}

@@ -71,7 +71,7 @@ func (a *awaited) evaluate() (now, ever bool) {
 // checkDependents checks that a task waits exactly while its condition is open.
 func (h *history) checkDependents(s *State) error {
 	waiting := map[string][]*TaskRecord{}
-	for id, t := range s.tasks {
+	for id, t := range s.tasks.byID {
 		now, ever := true, true
 		if a := h.after[id]; a != nil && len(a.endStates) > 0 {
 			now, ever = a.evaluate()
@@ -85,7 +85,7 @@ func (h *history) checkDependents(s *State) error {
 	}
 	for id, list := range waiting {
 		slices.SortFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(a.Order, b.Order) })
-		if !slices.Equal(list, s.dependencies.waiting[id]) || s.tasks[id] == nil {
+		if !slices.Equal(list, s.dependencies.waiting[id]) || s.tasks.byID[id] == nil {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), id, len(s.dependencies.waiting[id]))
 		}
 	}
@@ -93,7 +93,7 @@ func (h *history) checkDependents(s *State) error {
 		return fmt.Errorf("%d tasks are waited for, %d are noted, %d have not fired", len(waiting), len(s.dependencies.waiting), len(s.dependencies.ended))
 	}
 	for id := range h.after {
-		if s.tasks[id] == nil && !h.ended[id] {
+		if s.tasks.byID[id] == nil && !h.ended[id] {
 			delete(h.after, id)
 		}
 	}
@@ -101,7 +101,7 @@ func (h *history) checkDependents(s *State) error {
 }
 
 func (s *State) awaitingIn(space string) (n int) {
-	for _, t := range s.tasks {
+	for _, t := range s.tasks.byID {
 		if t.awaiting && t.Home() == space {
 			n++
 		}
@@ -245,7 +245,7 @@ func TestLongDependencyChain(t *testing.T) {
 		s.submit(fmt.Sprint("t", i), "", Timing{After: []string{fmt.Sprint("t", i-1)}, AfterWhen: AllSucceeded})
 	}
 	s.end("t0", Permanent)
-	if len(s.state.tasks) != 0 || s.state.Failed != n {
-		t.Errorf("%d tasks live, %d failed", len(s.state.tasks), s.state.Failed)
+	if len(s.state.tasks.byID) != 0 || s.state.Failed != n {
+		t.Errorf("%d tasks live, %d failed", len(s.state.tasks.byID), s.state.Failed)
 	}
 }

@@ -14,31 +14,31 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 		return false
 	}
 	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
-	repeats := s.startsInPeriod(t, c) && s.hasWorkOf(t, c)
+	repeats := startsInPeriod(t, c, s.moment()) && s.deployments.hasWorkOf(t, c)
 	return !repeats
 }
 
 // startsInPeriod reports whether a task has its unique key for a period, within which a subtask would start.
-func (s *State) startsInPeriod(t *TaskRecord, c *Submit) bool {
-	own, start := t.Options.unique(), s.Clock+c.Delay
+func startsInPeriod(t *TaskRecord, c *Submit, at moment) bool {
+	own, start := t.Options.unique(), at.now+c.Delay
 	if c.Options.At > 0 {
-		start = max(start, s.logTime(c.Options.At))
+		start = max(start, at.logTime(c.Options.At))
 	}
 	return own.While == WhilePeriod && start < t.Submitted+own.Period
 }
 
 // recordPassedKey adds a cause to a successful task whose unique key gets a second task within its period. The next page of an
 // import needs that, but a crawler does not expect it. Only the first task of such a series gets the cause.
-func (s *State) recordPassedKey(t *TaskRecord, children []*Submit) {
+func (l taskTable) recordPassedKey(t *TaskRecord, children []*Submit, at moment) {
 	own := t.Options.unique()
-	if s.Level < recordedPasses || own == nil {
+	if at.level < recordedPasses || own == nil {
 		return
 	}
 	heir := withUniqueKey(children, own.Key)
-	if heir == nil || !s.startsInPeriod(t, heir) {
+	if heir == nil || !startsInPeriod(t, heir, at) {
 		return
 	}
-	if parent := s.Task(t.Parent); parent != nil {
+	if parent := l.find(t.Parent); parent != nil {
 		if u := parent.Options.unique(); u != nil && u.Key == own.Key {
 			return
 		}
@@ -65,12 +65,12 @@ func (s *State) heldByOtherHandler(c, sibling *Submit) bool {
 
 // explainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
 // or the ID of a failed or cancelled task.
-func (s *State) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit) {
-	if s.Level < recordedDrops || len(submits) == len(children) {
+func (l taskTable) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit, level uint64) {
+	if level < recordedDrops || len(submits) == len(children) {
 		return
 	}
 	for _, c := range submits {
-		switch x := s.Task(c.ID); {
+		switch x := l.find(c.ID); {
 		case x == t:
 			t.addCause("dropped: a subtask has the ID of this task, so it does not run")
 		case x != nil && (x.State == Failed || x.State == Cancelled):
@@ -80,8 +80,8 @@ func (s *State) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit)
 }
 
 // explainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or writes.
-func (s *State) explainSnooze(t *TaskRecord, cause string) {
-	if s.Level >= recordedDrops && cause != "" && t.Options.workKind().Name == kinds.Handler {
+func (t *TaskRecord) explainSnooze(cause string, level uint64) {
+	if level >= recordedDrops && cause != "" && t.Options.workKind().Name == kinds.Handler {
 		t.addCause(cause)
 	}
 }

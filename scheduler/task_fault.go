@@ -115,7 +115,7 @@ func (s *State) returnFaulted(t *TaskRecord, c *Complete) {
 	w := s.workers.get(t.Worker)
 	s.requeueWithSuccessors(t)
 	if c.Status == Disturbed {
-		s.recordNeededTime(w, t)
+		t.recordNeededTime(w, s.placement, s.moment())
 	}
 }
 
@@ -208,7 +208,7 @@ func (s *State) followHealth() {
 	}
 	s.placement.UpdateServed() // no transaction gains or loses its last worker by that
 	if h.worksChanged {
-		tasks := make([]*placement.Task, 0, len(s.tasks))
+		tasks := make([]*placement.Task, 0, len(s.tasks.byID))
 		for _, e := range s.live.entries {
 			if e.task != nil && e.task.placing.Joined() {
 				tasks = append(tasks, &e.task.placing)

@@ -166,9 +166,9 @@ func (f *latecomers) leaveRoute(t *TaskRecord) {
 func (s *State) mustFollow(t *TaskRecord, place uint64) bool {
 	f := &s.latecomers
 	switch {
-	case s.stretchBefore(t) != nil:
+	case s.steps.stretchBefore(t) != nil:
 		return true
-	case s.Level < orderedMessages, f.isIdle(), s.stretchOf(t) != nil:
+	case s.Level < orderedMessages, f.isIdle(), s.steps.stretchOf(t) != nil:
 		return false
 	}
 	if f.waitsAside(t) || f.ofSteps.hasEarlier(t) {
@@ -188,15 +188,15 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 		if x.firstHeld(position).link().sent >= place {
 			return false
 		}
-		cell := s.tasks[x.cellID(0, position)]
+		cell := s.tasks.byID[x.cellID(0, position)]
 		isTransactionInLines := s.steps.of(cell) == x && len(cell.places) > 0
 		return isTransactionInLines || s.cellAdmits(x, position)
 	})
 }
 
 // placeOf returns the place that a task which is not withheld would have among the latecomers.
-func (s *State) placeOf(t *TaskRecord) uint64 {
-	if x := s.steps.of(t); x != nil && t.isCell() && !x.isLoop() {
+func (l *stepStore) placeOf(t *TaskRecord) uint64 {
+	if x := l.of(t); x != nil && t.isCell() && !x.isLoop() {
 		if first := x.firstHeld(x.gateOf(t)); first != nil {
 			return min(first.link().sent, t.Order)
 		}
@@ -207,7 +207,7 @@ func (s *State) placeOf(t *TaskRecord) uint64 {
 // arrive queues a task that enters its lines for the first time, or makes it a latecomer. Fold tasks
 // never wait here, because divideFold puts them into their order within the line.
 func (s *State) arrive(t *TaskRecord) {
-	place := s.placeOf(t)
+	place := s.steps.placeOf(t)
 	if t.FoldOf != "" || !s.mustFollow(t, place) {
 		s.enqueue(t)
 		return
@@ -218,7 +218,7 @@ func (s *State) arrive(t *TaskRecord) {
 // waitAsLatecomer makes a latecomer of a queued task that waits nowhere else.
 func (s *State) waitAsLatecomer(t *TaskRecord, place uint64) {
 	t.awaiting = true
-	s.countAwaiting(t, 1)
+	s.namespaces.countAwaiting(t, 1)
 	s.follow(t, place)
 }
 
@@ -229,15 +229,15 @@ func (s *State) follow(t *TaskRecord, place uint64) {
 	}
 	t.Options.sending.place = place
 	s.latecomers.add(t)
-	s.countLateCell(t, 1)
-	s.stepEvent(t)
+	s.steps.countLateCell(t, 1)
+	s.steps.stepEvent(t, s.Clock)
 	s.touch(t)
 }
 
 // countLateCell adds by to stepRecord.lateCells if a latecomer is the cell of a plain step.
-func (s *State) countLateCell(t *TaskRecord, by int) {
+func (l *stepStore) countLateCell(t *TaskRecord, by int) {
 	if t.isCell() && !t.link().inLoop {
-		s.steps.of(t).lateCells += by
+		l.of(t).lateCells += by
 	}
 }
 
@@ -255,19 +255,18 @@ func (s *State) releaseLatecomer(name string) {
 		return
 	}
 	t := list[0]
-	s.spend(stepping, t)
+	s.entry.spend(stepping, t)
 	s.endWithholding(t)
-	s.stepEvent(t)
+	s.steps.stepEvent(t, s.Clock)
 }
 
 func (s *State) mayReleaseLatecomer() bool { return s.mayDo(stepping) && !s.pause.on }
 
 // describeLatecomer returns the text of WaitsFor for a latecomer.
-func (s *State) describeLatecomer(t *TaskRecord) string {
-	if x := s.stretchBefore(t); x != nil {
+func (f *latecomers) describeLatecomer(t *TaskRecord, steps *stepStore) string {
+	if x := steps.stretchBefore(t); x != nil {
 		return "loop " + x.id + ", which stores its variables after the present round"
 	}
-	f := &s.latecomers
 	for _, l := range []routeList{f.ofSteps, f.ofLoops} {
 		if l.hasEarlier(t) {
 			return "the earlier message " + l[t.route()][0].ID + " of its sender"

@@ -158,9 +158,9 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 		s, rnd := newSceneOfLevel(t, orderedMessages), rand.New(rand.NewPCG(seed, 1))
 		s.do(&SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
 		h := routeHistory{scene: s, rnd: rnd, received: map[route]int{}}
-		for i := 0; i < 80 || len(s.state.tasks)+len(h.cells) > 0; i++ {
+		for i := 0; i < 80 || len(s.state.tasks.byID)+len(h.cells) > 0; i++ {
 			if i == 3000 {
-				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks))
+				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks.byID))
 			}
 			restarted := s.state.twin()
 			s.wait(1)

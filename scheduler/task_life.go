@@ -126,28 +126,28 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		t.NotBefore = s.Clock + c.Delay
 	}
 	if parent != nil {
-		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
+		t.Parent, t.Depth = parent.ID, c.depthOf(parent, s.moment())
 	}
-	s.setTimes(t)
-	s.recordSource(t, c, parent)
+	t.setTimes(s.tasks, s.moment())
+	t.recordSource(c, parent, s.moment())
 	if parent != nil {
-		s.inheritOutsiders(t, parent)
-		s.recordSentFrom(t, parent)
-		s.markOwnMessage(t, parent)
-		s.setOrigin(t, c, parent)
+		s.access.inheritOutsiders(t, parent, s.Level)
+		t.recordSentFrom(parent, s.Level)
+		s.namespaces.markOwnMessage(t, parent, s.Level)
+		t.setOrigin(c, parent, s.moment())
 	}
-	s.markNamesake(t, parent)
-	s.markLateStart(t)
-	s.markCaller(t)
+	t.markNamesake(parent, s.Level)
+	t.markLateStart(s.Clock)
+	s.access.markCaller(t)
 	s.linkToStep(t, c, parent)
 	if parent != nil {
-		s.recordRoute(t, parent)
+		s.latecomers.recordRoute(t, parent)
 	}
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
 	if c.Job != "" {
-		j := s.jobs[c.Job]
+		j := s.jobs.open[c.Job]
 		j.Total++
 		j.receive(c, s.Level)
 		j.Inputs += c.Inputs
@@ -157,7 +157,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		if j.cutsOff(t) {
 			s.beginSweep(j, s.Order+1)
 		}
-		s.touchJob(j)
+		s.jobs.touch(j)
 	}
 	if t.Options.unique() != nil {
 		s.uniqueKeys.hold(t, s.Clock, s.Level)
@@ -179,12 +179,12 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.Order++
 	t.Order = s.Order
 	t.State = Queued
-	s.tasks[t.ID] = t
+	s.tasks.byID[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
 	s.otherTimers.add(t)
 	s.beginCall(t)
-	s.enterStep(t)
+	s.steps.enterStep(t, s.Clock)
 	s.joinPlacement(t)
 	s.touch(t)
 	if t.Home() != "" {
@@ -222,7 +222,7 @@ func (s *State) delay(t *TaskRecord) {
 func (s *State) enqueue(t *TaskRecord) {
 	t.ready = s.Clock
 	switch {
-	case t.FoldOf == "" && s.stretchBefore(t) != nil:
+	case t.FoldOf == "" && s.steps.stretchBefore(t) != nil:
 		s.waitAsLatecomer(t, t.Order)
 	case t.IsTransaction():
 		s.takePlaces(t)
@@ -253,7 +253,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 		t.options().startsLate = true
 	}
 	t.Attempt = t.nextAttempt()
-	s.recordRanVersion(t)
+	t.recordRanVersion(s.Level)
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
 	t.dropResumable()
@@ -263,7 +263,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
-	s.startInJob(t)
+	s.jobs.startInJob(t, s.Level)
 	s.health.release(t)
 	s.health.recordProbe(t, w, s.Clock)
 	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
@@ -325,7 +325,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.deadlines.remove(t)
 	s.placement.Leave(&t.placing)
 	s.otherTimers.remove(t)
-	s.endCall(t)
+	s.messages.endCall(t)
 	t.dropSetbacks()
 	t.dropPlace()
 	s.memory.waits.remove(t)
@@ -337,7 +337,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	t.recallCauses() // the clients that wait for the task read it without the lock
 	s.markReplied(t)
-	s.ties().markEnded(t)
+	s.retention.ties().markEnded(t)
 	s.leaveStep(t)
 	s.memory.count(t)
 	switch st {
@@ -350,7 +350,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	default:
 		s.Cancelled++
 	}
-	delete(s.tasks, t.ID)
+	delete(s.tasks.byID, t.ID)
 	s.live.remove(t)
 	s.dependencies.add(t, -1)
 	if t.stored {
@@ -360,7 +360,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.emit(Effect{Kind: TaskEnded, Task: t})
 	s.dependencies.end(t)
 	if t.Job != "" {
-		s.countJob(s.jobs[t.Job], t)
+		s.countJob(s.jobs.open[t.Job], t)
 	} else if t.Namespace != "" {
 		s.recordEndOfBegin(t)
 	}
@@ -370,7 +370,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 func (s *State) dequeue(t *TaskRecord) {
 	if t.Blocked() {
 		s.blocked.remove(t)
-		s.dropWaitLimit(t)
+		s.delayed.dropWaitLimit(t)
 		return
 	}
 	held := t.awaiting
@@ -394,7 +394,7 @@ func (s *State) dequeue(t *TaskRecord) {
 		s.removeIfUnused(n)
 		return
 	}
-	s.dequeueNamespace(n)
+	n.dequeue(s.placement)
 	if n.running > 0 && n.tasks[0] == t {
 		s.restartAge(n.tasks[1]) // it was assigned in advance
 	}

@@ -131,9 +131,9 @@ func (s *State) takePlaces(t *TaskRecord) {
 		}
 		return
 	}
-	if s.needsClaim(t) && !t.placing.BelowLimits(s.Clock) && s.mayDo(turning) { // otherwise it steps aside at its turn
+	if t.needsClaim(s.Level) && !t.placing.BelowLimits(s.Clock) && s.mayDo(turning) { // otherwise it steps aside at its turn
 		t.Options.standing = aside
-		s.spend(turning, t)
+		s.entry.spend(turning, t)
 		s.touch(t)
 	}
 	s.joinLines(t)
@@ -199,7 +199,7 @@ func (s *State) enqueueIfFirst(t *TaskRecord) {
 		s.grant(t)
 	case t.Kind == Commit:
 		s.commits = append(s.commits, t)
-	case s.needsClaim(t) && !t.placing.BelowLimits(s.Clock):
+	case t.needsClaim(s.Level) && !t.placing.BelowLimits(s.Clock):
 		s.heldBack = append(s.heldBack, t) // the caller may still be changing lines
 	default:
 		s.secureTurn(t)

@@ -88,8 +88,8 @@ func (l *liveList) where(keep func(*TaskRecord) bool) []*TaskRecord {
 // renew moves a queued task to the end of the order. Unfinished chores know their tasks by the order, so they reach this one now.
 func (s *State) renew(t *TaskRecord) {
 	s.redate(t)
-	if n := s.cancellationOf(t); n != nil {
-		s.applyCause(t, n)
+	if n := s.pending.cancellationOf(t); n != nil {
+		s.live.applyCause(t, n, s.Level)
 		t.Cancelling = true
 		s.cancelled = append(s.cancelled, t)
 	}

@@ -35,28 +35,28 @@ func (l messageList) remove(t *TaskRecord) {
 
 // markOwnMessage marks a new subtask if a method sends it to its own namespace. The record of the parent expires long before
 // a yearly timer, so it cannot tell that later.
-func (s *State) markOwnMessage(t, parent *TaskRecord) {
+func (d *namespaceStore) markOwnMessage(t, parent *TaskRecord, level uint64) {
 	betweenMethods := t.callsMethod() && parent.callsMethod()
-	if s.Level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
+	if level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
 		t.Options.ownMessage = true
 	}
-	if s.Level >= finalAnswers && t.isOwnMessage() && s.Stamp(t.Namespace).Version > 0 {
+	if level >= finalAnswers && t.isOwnMessage() && d.stamp(t.Namespace).Version > 0 {
 		t.Options.caller |= callerHasItems
 	}
 }
 
 // outlastsObject reports whether an object has sent a task to itself, and has been removed since. An object that has never
 // had items looks like a removed one, so the task records that difference.
-func (s *State) outlastsObject(t *TaskRecord) bool {
-	n := s.namespaces.get(t.Namespace)
+func (d *namespaceStore) outlastsObject(t *TaskRecord) bool {
+	n := d.get(t.Namespace)
 	isTheSame := n != nil && n.Exists() && n.Created <= t.Submitted
 	return t.callerIs(callerHasItems) && !isTheSame
 }
 
 // ownRemovalAllowed checks a report that removes the namespace n of its task. n can be nil.
-func (s *State) ownRemovalAllowed(c *Complete, n *NamespaceRecord) Result {
-	byMethod := n != nil && s.tasks[c.Task].callsMethod()
-	if s.Level < Deployments || !byMethod || !c.Delta.Empty() {
+func (l taskTable) ownRemovalAllowed(c *Complete, n *NamespaceRecord, level uint64) Result {
+	byMethod := n != nil && l.byID[c.Task].callsMethod()
+	if level < Deployments || !byMethod || !c.Delta.Empty() {
 		return refuse(Invalid, "only a method can remove its namespace, instead of changing it")
 	}
 	return Result{Code: OK}
@@ -65,7 +65,7 @@ func (s *State) ownRemovalAllowed(c *Complete, n *NamespaceRecord) Result {
 // removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages that the namespace has sent to
 // itself. The other tasks continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) removeOwnNamespace(t *TaskRecord) {
-	s.ties().clear(t.Namespace) // their live tasks are among its own messages
+	s.retention.ties().clear(t.Namespace) // their live tasks are among its own messages
 	n := s.namespaces.get(t.Namespace)
 	if n == nil { // it has never had an item, and no task waits there
 		return

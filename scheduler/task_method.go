@@ -37,8 +37,8 @@ func (t *TaskRecord) RanVersion() uint64 {
 }
 
 // recordRanVersion records the version of an attempt that begins.
-func (s *State) recordRanVersion(t *TaskRecord) {
-	if s.Level < tracedCalls || !t.callsMethod() {
+func (t *TaskRecord) recordRanVersion(level uint64) {
+	if level < tracedCalls || !t.callsMethod() {
 		return
 	}
 	t.Options.ranVersion = 0 // a call with its own program can outlast a deployment
@@ -56,8 +56,8 @@ func (t *TaskRecord) SentFrom() string {
 }
 
 // recordSentFrom marks a new subtask. Its failure is kept for longer than the record of its parent.
-func (s *State) recordSentFrom(t, parent *TaskRecord) {
-	if s.Level >= tracedCalls && parent.callsMethod() && t.Namespace != parent.Namespace {
+func (t *TaskRecord) recordSentFrom(parent *TaskRecord, level uint64) {
+	if level >= tracedCalls && parent.callsMethod() && t.Namespace != parent.Namespace {
 		t.options().sentFrom = parent.Namespace
 	}
 }

@@ -16,20 +16,20 @@ const (
 )
 
 // recordNeededTime follows the return of a task whose attempt was counted as cut short.
-func (s *State) recordNeededTime(w *Worker, t *TaskRecord) {
-	if s.Level < thriftyAllocations {
+func (t *TaskRecord) recordNeededTime(w *Worker, p *placement.Placement, at moment) {
+	if at.level < thriftyAllocations {
 		return
 	}
 	o := t.Options
 	if o.cutShort.inVain == 0 { // it continues from a checkpoint
 		o.needed, o.cutShort.insists = 0, false
 	} else {
-		o.needed = max(o.needed, secondsAbove(s.Clock-t.Began()))
+		o.needed = max(o.needed, secondsAbove(at.now-t.Began()))
 		// A task in a line would hold up the others, and one with a high loss limit is meant to outlast its workers.
 		inLine := t.Home() != "" || t.IsTransaction()
 		o.cutShort.insists = w.isAllocation() && !inLine && !t.toleratesLosses()
 	}
-	s.updateRequirement(t)
+	t.updateRequirement(p)
 }
 
 // secondsAbove returns the first number of seconds with neededBits that exceeds a duration.
@@ -74,7 +74,7 @@ func (s *State) offerWholeLifetime(w *Worker) {
 		if o := t.timing(); o.cutShort.insists && o.needed > offered && t.placing.Fits(&w.place) {
 			o.needed = offered
 			s.touch(t)
-			s.updateRequirement(t)
+			t.updateRequirement(s.placement)
 		}
 	}
 }

@@ -309,7 +309,7 @@ func (o *TaskOptions) allowed(horizon int64) Result {
 // optionsAllowed checks the options of a submission, also against the state.
 func (s *State) optionsAllowed(c *Submit) Result {
 	o := c.Options
-	if r := firstRefusal(o.allowed(s.horizon()), s.access.kindAllowed(o, s.Level)); r.Code != OK || o == nil {
+	if r := firstRefusal(o.allowed(s.moment().horizon()), s.access.kindAllowed(o, s.Level)); r.Code != OK || o == nil {
 		return r
 	}
 	if c.Kind != Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {

@@ -34,7 +34,7 @@ func (t *TaskRecord) Origin() string {
 
 // setOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
 // job becomes the origin itself, if it or the subtask has a namespace.
-func (s *State) setOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
+func (t *TaskRecord) setOrigin(c *Submit, parent *TaskRecord, at moment) {
 	if t.Source().Tied() { // a reply gets its origin in markReplied
 		return
 	}
@@ -43,7 +43,7 @@ func (s *State) setOrigin(t *TaskRecord, c *Submit, parent *TaskRecord) {
 	if parent.Parent == "" && parent.Job == "" && usesNamespace {
 		origin = parent.ID
 	}
-	if s.Level >= messageOrigins && origin != "" && !s.isTimerLink(c, parent) {
+	if at.level >= messageOrigins && origin != "" && !c.isTimerLink(parent, at) {
 		t.options().origin = origin
 	}
 }
@@ -65,11 +65,11 @@ func (l *liveList) countMessage(t *TaskRecord, by int) {
 // dismissMessage takes a message out of its step, just before its object cancels it by removing
 // itself. As a failure, it would stop the step although the program has worked as written. A
 // resumption would then create the object again, or wait for a reply that must never run.
-func (s *State) dismissMessage(t *TaskRecord) {
-	if s.Level < recordedSteps {
+func (l *liveList) dismissMessage(t *TaskRecord, level uint64) {
+	if level < recordedSteps {
 		return
 	}
-	s.live.countMessage(t, -1)
+	l.countMessage(t, -1)
 	t.Options.origin = ""
 	if k := t.link(); k != nil {
 		k.dismissed = true
@@ -120,17 +120,17 @@ func (r *retentionStore) markExpiredMessage(t *TaskRecord) {
 // The list can outlive the task or namespace that it is about. If a namespace is removed and
 // created again, for example, the old failures do not concern the new one. So the result ends
 // before the first message for which isOutdated is true.
-func (s *State) failedMessages(prefix string, limit int, isOutdated func(*TaskRecord) bool) (list []*TaskRecord) {
+func (l taskTable) failedMessages(prefix string, limit int, isOutdated func(*TaskRecord) bool) (list []*TaskRecord) {
 	if limit <= 0 {
 		return nil
 	}
 	var ids []string
-	s.rec.Scan(prefix, "", func(_ string, b []byte) bool {
+	l.rec.Scan(prefix, "", func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
 	for _, id := range ids {
-		t := s.Task(id)
+		t := l.find(id)
 		if isOutdated(t) {
 			break
 		}
@@ -144,7 +144,7 @@ func (s *State) failedMessages(prefix string, limit int, isOutdated func(*TaskRe
 // it.
 func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*TaskRecord, expired bool) {
 	sender := s.Task(origin)
-	failed = s.failedMessages(failuresFrom(origin), limit, func(t *TaskRecord) bool {
+	failed = s.tasks.failedMessages(failuresFrom(origin), limit, func(t *TaskRecord) bool {
 		return sender != nil && t.Order < sender.Order // an earlier task has had the same ID
 	})
 	expired = sender != nil && sender.Options != nil && sender.Options.expiredMessage
@@ -167,5 +167,5 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*Tas
 	for _, list := range [][]*TaskRecord{n.tasks, s.latecomers.byLine[namespace]} {
 		due = due || slices.ContainsFunc(list[:min(len(list), examinedLine)], isMessage)
 	}
-	return due, s.failedMessages(failuresIn(namespace), limit, func(t *TaskRecord) bool { return t.Finished <= n.Created })
+	return due, s.tasks.failedMessages(failuresIn(namespace), limit, func(t *TaskRecord) bool { return t.Finished <= n.Created })
 }

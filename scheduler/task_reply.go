@@ -27,7 +27,7 @@ func (l tieRecords) awaitsReply(t *TaskRecord) bool {
 
 // markReplied decides whether the end of a request is the outcome for its reply.
 func (s *State) markReplied(t *TaskRecord) {
-	if !s.ties().awaitsReply(t) || t.needsRepair() {
+	if !s.retention.ties().awaitsReply(t) || t.needsRepair() {
 		return
 	}
 	reply := s.Task(t.tie().reply) // nil if the request expires in the report that creates both
@@ -53,7 +53,7 @@ func (t *TaskRecord) needsRepair() bool {
 
 // cancelFinished answers the cancellation of a finished task. An operator must not believe that it has ended the wait of a sender.
 func (s *State) cancelFinished(id string) Result {
-	awaitsRepair := func(t *TaskRecord) bool { return t.Source() == source.Reply && !s.hasOutcomeFor(t) }
+	awaitsRepair := func(t *TaskRecord) bool { return t.Source() == source.Reply && !s.tasks.hasOutcomeFor(t) }
 	if slices.ContainsFunc(s.dependencies.waiting[id], awaitsRepair) {
 		return refuse(Conflict, `task %s has failed, and its sender waits for a reply: use "farm task retry" or "farm task remove"`, id)
 	}
@@ -61,8 +61,8 @@ func (s *State) cancelFinished(id string) Result {
 }
 
 // hasOutcomeFor reports whether the request of a reply can never run again.
-func (s *State) hasOutcomeFor(reply *TaskRecord) bool {
-	request := s.Task(reply.tie().request)
+func (l taskTable) hasOutcomeFor(reply *TaskRecord) bool {
+	request := l.find(reply.tie().request)
 	return request == nil || request.State == Succeeded || request.tie().replied
 }
 

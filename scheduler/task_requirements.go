@@ -71,17 +71,17 @@ func (r *Requirements) atLeast(other *Requirements) *Requirements {
 }
 
 // setInputs adapts the requirements of a task that is not running to a new number of inputs.
-func (s *State) setInputs(t *TaskRecord, n uint64) {
+func (t *TaskRecord) setInputs(n uint64, p *placement.Placement) {
 	if r := t.Requirements().ForInputs(n); r != t.Requirements() {
 		t.Options.Requires = r
-		s.updateRequirement(t)
+		t.updateRequirement(p)
 	}
 }
 
 // updateRequirement tells the placement of a change in the requirement of a task that is not running.
-func (s *State) updateRequirement(t *TaskRecord) {
+func (t *TaskRecord) updateRequirement(p *placement.Placement) {
 	if t.placing.Joined() {
-		s.placement.SetRequirement(&t.placing, t.requirement())
+		p.SetRequirement(&t.placing, t.requirement())
 	}
 }
 

@@ -247,7 +247,7 @@ func BenchmarkRequirements(b *testing.B) {
 			for f.state.Queue(DefaultQueue).Waiting < 20 {
 				f.submit(next())
 			}
-			for i := range MaxLive - len(f.state.tasks) - 1 { // without a round for each, which would take long
+			for i := range MaxLive - len(f.state.tasks.byID) - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), Run
 				f.state.submit(&c, "")

@@ -73,7 +73,7 @@ func (s *State) retry(c *Retry) Result {
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r
 	}
-	if s.isSpoilt(t) {
+	if s.steps.isSpoilt(t) {
 		s.repairSpoilt(t)
 		return Result{Code: OK, Order: t.Order}
 	}
@@ -88,8 +88,8 @@ func (s *State) selectionAllowsRetry(t *TaskRecord) Result {
 	switch {
 	case t.answerIsFinal():
 		final := refuse(Conflict, "the answer to the caller of task %[1]s is final"+byID, t.ID)
-		return firstRefusal(s.tieAllowsRetry(t), final)
-	case !t.Source().Tied() && s.outlastsObject(t): // tieAllowsRetry refuses a tied task, even by its ID
+		return firstRefusal(s.retention.tieAllowsRetry(t), final)
+	case !t.Source().Tied() && s.namespaces.outlastsObject(t): // tieAllowsRetry refuses a tied task, even by its ID
 		return refuse(Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
 	}
 	return Result{Code: OK}
@@ -97,16 +97,16 @@ func (s *State) selectionAllowsRetry(t *TaskRecord) Result {
 
 // revive makes a finished task live again, after retryAllowed and removeRetained.
 func (s *State) revive(t *TaskRecord, retryID string) {
-	s.rejoinStep(t)
+	s.steps.rejoinStep(t, s.Clock)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
 	t.leaveRecord()
 	t.keepOutcome(t.Outcome, s.Level)
 	t.inheritSetback(t, s.Level)
-	s.recordStarter(t)
-	s.widenConfinement(t)
+	s.access.recordStarter(t, s.Level)
+	s.access.widenConfinement(t, s.Clock)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
-	t.NotBefore = s.startOfRetry(t)
+	t.NotBefore = t.startOfRetry(s.moment())
 	t.LargeResult, t.handling = nil, Unhandled
 	if t.Options != nil {
 		t.Options.cutShort, t.Options.needed = cutShort{}, 0
@@ -124,9 +124,9 @@ func (s *State) revive(t *TaskRecord, retryID string) {
 
 // startOfRetry returns the NotBefore of a finished task that becomes live again. After the first
 // attempt that field has only the end of a backoff.
-func (s *State) startOfRetry(t *TaskRecord) int64 {
-	isEarly := t.Attempt == 0 && t.NotBefore > s.Clock
-	if s.Level >= keptStarts && isEarly && t.Source().KeepsStart() {
+func (t *TaskRecord) startOfRetry(at moment) int64 {
+	isEarly := t.Attempt == 0 && t.NotBefore > at.now
+	if at.level >= keptStarts && isEarly && t.Source().KeepsStart() {
 		return t.NotBefore
 	}
 	return 0
@@ -157,10 +157,10 @@ func (t *TaskRecord) options() *TaskOptions {
 // retryAllowed checks whether a finished task can become live again. It updates the stored
 // states of the task's dependencies.
 func (s *State) retryAllowed(t *TaskRecord) Result {
-	if r := s.stepAllowsRetry(t); r.Code != OK {
+	if r := s.steps.allowsRetry(t); r.Code != OK {
 		return r
 	}
-	if r := firstRefusal(s.tieAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != OK {
+	if r := firstRefusal(s.retention.tieAllowsRetry(t), s.roomFor(t.Namespace)); r.Code != OK {
 		return r
 	}
 	if t.Options != nil {
@@ -171,11 +171,11 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 	if r := s.uniqueKeyAvailable(t); r.Code != OK {
 		return r
 	}
-	s.recordEndStates(t)
+	t.recordEndStates(s.tasks)
 	if r := s.dependencies.canWaitAgain(t); r.Code != OK {
 		return r
 	}
-	if s.lacksResultsToFold(t) {
+	if s.tasks.lacksResultsToFold(t, s.Level) {
 		return refuse(Conflict, "task %s, whose results it folds, is no longer kept", t.FoldOf)
 	}
 	if t.Job != "" {
@@ -186,8 +186,8 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 			return refuse(Conflict, `job %s of the task was cancelled: "farm job retry %[1]s" continues it`, t.Job)
 		case j.Stop.Reached && !j.Resuming:
 			return stillStopping(j)
-		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-			return crowded("%d jobs are open, which is the limit", len(s.jobs))
+		case j.Finished != 0 && len(s.jobs.open) >= MaxJobs:
+			return crowded("%d jobs are open, which is the limit", len(s.jobs.open))
 		default:
 			if r := s.unfinished.retryAloneAllowed(j, t); r.Code != OK {
 				return r
@@ -195,7 +195,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		}
 	}
 	if t.callsMethod() {
-		if r := s.callAllowed(t.Namespace, t.Options, t.ReadBody()); r.Code != OK {
+		if r := s.deployments.callAllowed(t.Namespace, t.Options, t.ReadBody(), s.Level); r.Code != OK {
 			return r
 		}
 	}
@@ -240,7 +240,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 	j.uncountCancelled(t)
 	j.recordRetried(t, s.Level)
 	if !j.Stop.Reached {
-		s.uncountFailedTask(j, t)
+		j.uncountFailedTask(t, s.rec)
 	}
 	if t.FoldOf != "" {
 		j.FoldFailed--
@@ -250,7 +250,7 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 	if j.FirstError == t.ID {
 		j.FirstError = ""
 	}
-	s.touchJob(j)
+	s.jobs.touch(j)
 }
 
 func (s *State) discard(c *RemoveTask) Result {
@@ -258,14 +258,14 @@ func (s *State) discard(c *RemoveTask) Result {
 	switch {
 	case t == nil:
 		return refuse(NotFound, "there is no task %s", c.ID)
-	case t.OutputFiles() != nil && (s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment())):
+	case t.OutputFiles() != nil && (s.jobs.open[t.Job] != nil || s.retention.needed(t.ID, s.moment())):
 		return stillNeeded(t)
 	case t.State != Failed && t.State != Cancelled && t.OutputFiles() == nil:
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
-	case t.stallsLoop() && !s.isReplyToRemoved(t):
-		return s.neededByLoop(t)
+	case t.stallsLoop() && !s.retention.isReplyToRemoved(t):
+		return s.steps.neededByLoop(t, s.Level)
 	case s.awaitsFold(t):
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
@@ -274,12 +274,12 @@ func (s *State) discard(c *RemoveTask) Result {
 
 // discardFailed removes a finished task that has passed the checks.
 func (s *State) discardFailed(t *TaskRecord) Result {
-	if s.jobKeeps(t) {
+	if s.jobs.jobKeeps(t, s.Level) {
 		s.dismissFailure(t)
 		return Result{Code: OK, Order: t.Order}
 	}
-	s.uncountFailure(t)
-	s.forgetFinished(t)
+	s.steps.uncountFailure(t, s.Clock)
+	s.retention.forgetFinished(t, s.moment())
 	if t.Source() == source.Request { // its reply has waited for a repair
 		s.dependencies.end(t)
 	}
@@ -299,10 +299,10 @@ func (s *State) purge(c *PurgeTask) Result {
 		return s.discard(&RemoveTask{ID: c.ID})
 	case s.retention.keptForReply(t):
 		return neededByReply(t)
-	case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):
+	case s.jobs.open[t.Job] != nil || s.retention.needed(t.ID, s.moment()):
 		return stillNeeded(t)
 	}
-	s.forgetFinished(t)
+	s.retention.forgetFinished(t, s.moment())
 	return Result{Code: OK, Order: t.Order}
 }
 

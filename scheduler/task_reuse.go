@@ -162,11 +162,11 @@ func (s *State) reusableFor(c *Submit) *TaskRecord {
 		return nil
 	}
 	ids := reusableTasks{s.rec}.list(f.key())
-	if s.Level >= separateRuns && s.mayHaveServed(ids, s.jobs[c.Job]) {
+	if s.Level >= separateRuns && s.tasks.mayHaveServed(ids, s.jobs.open[c.Job]) {
 		return nil
 	}
 	for _, id := range slices.Backward(ids) {
-		if t := s.Task(id); t.satisfies(f) && !s.isOutdatedRepeat(t) {
+		if t := s.Task(id); t.satisfies(f) && !s.tasks.isOutdatedRepeat(t) {
 			return t
 		}
 	}
@@ -178,7 +178,7 @@ func (s *State) WouldReuse(c *Submit, by string) *TaskRecord {
 	if c.Options.fingerprint() == nil {
 		return nil
 	}
-	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs[c.Job], by, s.Level))
+	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs.open[c.Job], by, s.Level))
 }
 
 // Superseded reports whether a later task with the same work has ended the reuse of a successful one.
@@ -194,21 +194,21 @@ func (s *State) Superseded(t *TaskRecord) bool {
 }
 
 // isOutdatedRepeat reports whether a task has repeated an input of its job, and the first of these inputs has run again since.
-func (s *State) isOutdatedRepeat(t *TaskRecord) bool {
+func (l taskTable) isOutdatedRepeat(t *TaskRecord) bool {
 	f := t.Options.Fingerprint
 	if f.Terms.Repeat == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(reusableTasks{s.rec}.list(f.Sum), func(id string) bool { return s.Task(id).Job == t.Job })
+	return !slices.ContainsFunc(reusableTasks{l.rec}.list(f.Sum), func(id string) bool { return l.find(id).Job == t.Job })
 }
 
 // mayHaveServed reports whether the run behind a record of reusable tasks may have given a result to a job. j can be nil.
-func (s *State) mayHaveServed(ids []string, j *Job) bool {
+func (l taskTable) mayHaveServed(ids []string, j *Job) bool {
 	if j == nil {
 		return false
 	}
 	for i, id := range ids {
-		t := s.Task(id)
+		t := l.find(id)
 		if t.Finished < j.Created {
 			continue
 		}
@@ -247,13 +247,13 @@ func (t *TaskRecord) endsReuse(level uint64) bool {
 }
 
 // applyFingerprint applies the fingerprint of a submitted task that must run.
-func (s *State) applyFingerprint(t *TaskRecord) {
+func (l *jobTable) applyFingerprint(t *TaskRecord, level uint64) {
 	f := t.Options.fingerprint()
 	if f != nil && f.Reuse {
-		s.jobs[t.Job].Reuse.Asked = true
+		l.open[t.Job].Reuse.Asked = true
 	}
-	if f != nil && t.endsReuse(s.Level) {
-		reusableTasks{s.rec}.put(f.key(), nil)
+	if f != nil && t.endsReuse(level) {
+		reusableTasks{l.rec}.put(f.key(), nil)
 	}
 }
 
@@ -272,9 +272,9 @@ func (s *State) submitReusing(c *Submit, earlier *TaskRecord, by string) Result 
 	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
 	s.blobs.dropRepeatedInput(t, c)
 	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	j.Reuse = JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
-	s.countDiscarded(t, f.Discarded)
+	s.jobs.countDiscarded(t, f.Discarded, s.Level)
 	s.finish(t, Succeeded, bytes.Clone(earlier.Outcome))
 	return Result{Code: OK, Order: t.Order}
 }

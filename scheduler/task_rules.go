@@ -19,7 +19,7 @@ var submitRules = rules[*Submit]{
 func (c *Submit) row() row { return submitRules.of(c) }
 
 func (s *State) workOfSubmit(c *Submit) startedWork {
-	return startedWork{options: c.Options, exempt: s.startsNoOwnCode(c)}
+	return startedWork{options: c.Options, exempt: s.deployments.startsNoOwnCode(c, s.Level)}
 }
 
 // submitAdds accepts a repeated client call, because the answer adds nothing.
@@ -72,7 +72,7 @@ func (s *State) workOfRetry(c *Retry) startedWork {
 	if t == nil {
 		return startedWork{}
 	}
-	return startedWork{options: t.Options, owner: t.By, exempt: s.runsNoOwnCode(t.Namespace, t.Job, t.Options)}
+	return startedWork{options: t.Options, owner: t.By, exempt: s.deployments.runsNoOwnCode(t.Namespace, t.Job, t.Options, s.Level)}
 }
 
 func (s *State) retryAdds(c *Retry) bool {

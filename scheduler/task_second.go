@@ -127,7 +127,7 @@ func (t *TaskRecord) describeSecond(a *TaskRecord) {
 func (s *State) joinSecond(t, a *TaskRecord) {
 	t.describeSecond(a)
 	a.placing.Owner = a
-	s.placement.Join(&a.placing, s.limitsOf(t))
+	s.placement.Join(&a.placing, s.jobs.limitsOf(t, s.Level))
 	s.secondAttempts++
 }
 
@@ -142,9 +142,9 @@ func (s *State) startSecond(t *TaskRecord, w *Worker) {
 	s.joinSecond(t, a)
 	s.placement.Book(s.workers.attach(a, w, false, s.Level))
 	s.touch(t)
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	j.Speculation.Started++
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.emit(Effect{Kind: Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: a.Attempt})
 }
 
@@ -164,7 +164,7 @@ func (s *State) loadSecond(t *TaskRecord) error {
 }
 
 // swapAttempts exchanges the attempts of a task and of its copy. Their bookings are alike, and stay.
-func (s *State) swapAttempts(t *TaskRecord) {
+func (l *workerList) swapAttempts(t *TaskRecord) {
 	a := t.SecondAttempt()
 	t.Attempt, a.Attempt = a.Attempt, t.Attempt
 	t.Worker, a.Worker = a.Worker, t.Worker
@@ -173,15 +173,15 @@ func (s *State) swapAttempts(t *TaskRecord) {
 	t.Options.resent, a.Options.resent = a.Options.resent, t.Options.resent
 	t.seq, a.seq = a.seq, t.seq
 	t.workerIndex, a.workerIndex = a.workerIndex, t.workerIndex
-	s.workers.get(t.Worker).tasks[t.workerIndex] = t
-	s.workers.get(a.Worker).tasks[a.workerIndex] = a
+	l.get(t.Worker).tasks[t.workerIndex] = t
+	l.get(a.Worker).tasks[a.workerIndex] = a
 }
 
 // endOneOfTwo ends the attempt with this number, and leaves the task running with the other one. The worker learns of
 // it through an effect of the given kind.
 func (s *State) endOneOfTwo(t *TaskRecord, number uint32, kind EffectKind, cause string) {
 	if t.Attempt == number {
-		s.swapAttempts(t)
+		s.workers.swapAttempts(t)
 	}
 	x, a := t.race(), t.SecondAttempt()
 	if cause != "" {
@@ -194,9 +194,9 @@ func (s *State) endOneOfTwo(t *TaskRecord, number uint32, kind EffectKind, cause
 	s.secondAttempts--
 	x.second, x.ended = nil, s.Clock
 	s.touch(t)
-	j := s.jobs[t.Job]
+	j := s.jobs.open[t.Job]
 	j.Speculation.addTime(s.Clock - max(t.Started, a.Started))
-	s.touchJob(j)
+	s.jobs.touch(j)
 	s.emit(Effect{Kind: kind, Task: t, Worker: a.Worker, Incarnation: a.Incarnation, Attempt: number})
 }
 
@@ -227,10 +227,10 @@ func (s *State) completeOneOfTwo(t *TaskRecord, c *Complete) Result {
 	case a == t:
 		return s.completeCurrent(t, c)
 	}
-	s.swapAttempts(t)
+	s.workers.swapAttempts(t)
 	r := s.completeCurrent(t, c)
 	if r.Code != OK {
-		s.swapAttempts(t)
+		s.workers.swapAttempts(t)
 	}
 	return r
 }
@@ -255,7 +255,7 @@ func (s *State) failOneOfTwo(t, a *TaskRecord, c *Complete) {
 	x.mishaps++
 	if c.Status != Disturbed {
 		x.failedOn = append(x.failedOn, a.Worker)
-		s.tallyFailure(t, a.Worker, c.Status)
+		s.jobs.tallyFailure(t, a.Worker, c.Status, s.Level)
 	}
 	if a == t && !c.Status.faulted() {
 		x.hasFailed = true
@@ -270,21 +270,21 @@ func (s *State) revokeLoser(t *TaskRecord, c *Complete) {
 		return
 	}
 	if c.Status == Success {
-		s.jobs[t.Job].Speculation.countWin(t, loser)
+		s.jobs.open[t.Job].Speculation.countWin(t, loser)
 	}
 	s.revokeSecond(t, fmt.Sprintf("returned: it ran on worker %s, and attempt %d ended first", loser.Worker, t.Attempt))
 }
 
 // hasRival reports whether an attempt of a worker is one of two.
 func (s *State) hasRival(a *TaskRecord) bool {
-	return s.secondAttempts > 0 && s.tasks[a.ID].SecondAttempt() != nil
+	return s.secondAttempts > 0 && s.tasks.byID[a.ID].SecondAttempt() != nil
 }
 
 // loseRivals ends those attempts of a lost or silent worker that are one of two, unless it keeps them.
 func (s *State) loseRivals(w *Worker, kept map[*TaskRecord]bool, cause string) {
 	for _, a := range w.assigned() {
 		if s.hasRival(a) && !kept[a] {
-			t := s.tasks[a.ID]
+			t := s.tasks.byID[a.ID]
 			t.race().mishaps++
 			s.endOneOfTwo(t, a.Attempt, Revoked, "returned: worker "+w.ID+" was lost while another attempt ran: "+cause)
 		}
@@ -292,11 +292,11 @@ func (s *State) loseRivals(w *Worker, kept map[*TaskRecord]bool, cause string) {
 }
 
 // mayHaveSecond reports whether the state of a task allows a second attempt at the log time now. t can be a second attempt itself.
-func (s *State) mayHaveSecond(t *TaskRecord, now int64) bool {
+func (l taskTable) mayHaveSecond(t *TaskRecord, now int64, level uint64) bool {
 	x := t.race()
-	single := s.tasks[t.ID] == t && x.second == nil
+	single := l.byID[t.ID] == t && x.second == nil
 	private := t.Namespace == "" && len(t.places) == 0 && t.Options.folder() == ""
-	repeatable := t.lossLimit() > 1 && !t.suspect(s.Level) && x.mishaps < maxMishaps
+	repeatable := t.lossLimit() > 1 && !t.suspect(level) && x.mishaps < maxMishaps
 	return single && private && repeatable && !t.Cancelling && now >= x.ended+secondPause
 }
 

@@ -51,16 +51,16 @@ func readSending(r *wire.Reader) *sending {
 }
 
 // recordSending marks a message of a step, before a loop lends it any options.
-func (s *State) recordSending(t *TaskRecord, from string, stays bool) {
-	if s.Level >= orderedMessages {
+func (t *TaskRecord) recordSending(from string, stays bool, level uint64) {
+	if level >= orderedMessages {
 		inLoop := t.link().inLoop
 		t.Options.sending = &sending{from: from, requires: t.Options.Requires, stays: stays, ofLoop: inLoop, inWave: inLoop}
 	}
 }
 
 // recordRoute marks a new subtask outside all steps, if it may have to follow a message of its sender.
-func (s *State) recordRoute(t, parent *TaskRecord) {
-	f, r := &s.latecomers, route{from: parent.Namespace, to: t.Namespace}
+func (f *latecomers) recordRoute(t, parent *TaskRecord) {
+	r := route{from: parent.Namespace, to: t.Namespace}
 	hasWithheld := len(f.ofSteps[r])+len(f.ofLoops[r]) > 0
 	if hasWithheld && t.link() == nil && !t.startsLate() && !t.Source().Tied() {
 		t.options().sending = &sending{from: r.from}

@@ -90,13 +90,13 @@ func (t *TaskRecord) failure() failure {
 }
 
 // recordSource gives a new task its facts, once it has its times. parent is nil for a client or schedule.
-func (s *State) recordSource(t *TaskRecord, c *Submit, parent *TaskRecord) {
-	if s.Level < recordedSources {
+func (t *TaskRecord) recordSource(c *Submit, parent *TaskRecord, at moment) {
+	if at.level < recordedSources {
 		return
 	}
 	startsLate, awaited := t.startsLate(), c.Awaited && !c.scheduled
 	if parent != nil {
-		startsLate = s.isTimerLink(c, parent)
+		startsLate = c.isTimerLink(parent, at)
 		awaited = t.Job != "" && t.Job == parent.Job && parent.facts.awaited
 	}
 	t.facts = taskFacts{source: t.classify(c.scheduled, startsLate), awaited: awaited}
@@ -104,8 +104,8 @@ func (s *State) recordSource(t *TaskRecord, c *Submit, parent *TaskRecord) {
 }
 
 // factsInJob returns the facts of a fold, part or replacement of a job's task.
-func (s *State) factsInJob(of *TaskRecord) taskFacts {
-	if s.Level < recordedSources {
+func factsInJob(of *TaskRecord, level uint64) taskFacts {
+	if level < recordedSources {
 		return taskFacts{}
 	}
 	return taskFacts{source: source.Job, awaited: of.facts.awaited}

@@ -4,8 +4,8 @@ import "fmt"
 
 // submit creates a task for the token by.
 func (s *State) submit(c *Submit, by string) Result {
-	if c.Kind == Commit && s.continues(c, by) {
-		return s.continueReservation(s.tasks[c.ID], c.Body)
+	if c.Kind == Commit && s.tasks.continues(c, by, s.Level) {
+		return s.continueReservation(s.tasks.byID[c.ID], c.Body)
 	}
 	if t := s.Task(c.ID); t != nil {
 		if c.Step != "" && t.isOfOtherStep(c.Step) {
@@ -26,12 +26,12 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
-	if r := firstRefusal(s.cellAllowed(c), s.ownCodeAllowed(c)); r.Code != OK {
+	if r := firstRefusal(s.steps.cellAllowed(c), s.deployments.ownCodeAllowed(c)); r.Code != OK {
 		return r
 	}
 	c = s.withProgram(c, nil)
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
-		c = c.withWholeFingerprint(s.jobs[c.Job], by, s.Level)
+		c = c.withWholeFingerprint(s.jobs.open[c.Job], by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil {
 			return s.submitReusing(c, earlier, by)
 		}
@@ -45,7 +45,7 @@ func (s *State) submit(c *Submit, by string) Result {
 		}
 	}
 	t := s.createTask(c, nil, by)
-	s.applyFingerprint(t)
+	s.jobs.applyFingerprint(t, s.Level)
 	return Result{Code: OK, Order: t.Order}
 }
 
@@ -55,7 +55,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	switch {
 	case !validID(c.ID, s.Level) && !derivedFrom(parent, c.ID) || (c.Namespace != "" && !ValidName(c.Namespace)):
 		return refuse(Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
-	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > s.horizon() || c.Retries > MaxRetries:
+	case c.Kind < Run || c.Kind > Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > s.moment().horizon() || c.Retries > MaxRetries:
 		return refuse(Invalid, "a field of the task is out of range")
 	case c.Kind != Run && c.Kind != Commit && c.Namespace == "":
 		return refuse(Invalid, "this kind of task needs a namespace")
@@ -72,7 +72,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	}
 	var j *Job
 	if c.Job != "" {
-		j = s.jobs[c.Job]
+		j = s.jobs.open[c.Job]
 		switch {
 		case j == nil:
 			return refuse(NotFound, "there is no open job %s", c.Job)
@@ -98,11 +98,11 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 // submitAllowed.
 func (s *State) codeAllowed(c *Submit, j *Job, b *batch) Result {
 	if c.callsMethod() {
-		if r := s.callAllowed(c.Namespace, c.Options, c.Body); r.Code != OK {
+		if r := s.deployments.callAllowed(c.Namespace, c.Options, c.Body, s.Level); r.Code != OK {
 			return r
 		}
 	}
-	if r := s.blobs.attachmentsAllowed(c, b, s.Level); r.Code != OK || s.deploymentFor(c) != nil {
+	if r := s.blobs.attachmentsAllowed(c, b, s.Level); r.Code != OK || s.deployments.deploymentFor(c) != nil {
 		return r
 	}
 	return c.programAllowed(j)
@@ -145,8 +145,8 @@ func maxNamespaces(level uint64) int {
 // roomFor checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
 func (s *State) roomFor(space string) Result {
-	if len(s.tasks) >= maxLive(s.Level) {
-		return noRoom("%d tasks are waiting or running, which is the limit", len(s.tasks))
+	if len(s.tasks.byID) >= maxLive(s.Level) {
+		return noRoom("%d tasks are waiting or running, which is the limit", len(s.tasks.byID))
 	}
 	if space == "" {
 		return Result{Code: OK}
@@ -192,7 +192,7 @@ func (s *State) RoomFor(c *Submit) int {
 }
 
 func (s *State) roomByNumber(queue, namespace string) int {
-	free := maxLive(s.Level) - len(s.tasks)
+	free := maxLive(s.Level) - len(s.tasks.byID)
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, MaxLive-q.Tasks())
 	}

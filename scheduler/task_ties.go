@@ -85,7 +85,7 @@ type observedTies struct {
 	retention *retentionStore
 }
 
-func (s *State) ties() observedTies { return observedTies{tieRecords{s.rec}, &s.retention} }
+func (r *retentionStore) ties() observedTies { return observedTies{tieRecords{r.rec}, r} }
 
 // owner returns the ID of the task with a name, or "".
 func (l tieRecords) owner(namespace, name string) string {
@@ -163,12 +163,12 @@ func (l observedTies) clear(namespace string) bool {
 func (t *TaskRecord) isOwed() bool { return t.State == Cancelled && t.Source().Owed() }
 
 // Owes reports whether a task is a cancelled reply for which its object still waits.
-func (s *State) Owes(t *TaskRecord) bool { return t.isOwed() && s.ties().holds(t) }
+func (s *State) Owes(t *TaskRecord) bool { return t.isOwed() && s.retention.ties().holds(t) }
 
 // endTies ends the named timers and the replies of a namespace that a task removes.
 func (s *State) endTies(namespace string, remover *TaskRecord) {
 	s.remarkOnEndedRequests(remover, namespace)
-	if !s.ties().clear(namespace) {
+	if !s.retention.ties().clear(namespace) {
 		return
 	}
 	tied := slices.DeleteFunc(slices.Clone(s.messages[namespace]), func(t *TaskRecord) bool { return !t.Source().Tied() })
@@ -184,15 +184,15 @@ func (l tieRecords) markEnded(t *TaskRecord) {
 }
 
 // tieAllowsRetry checks that a retry brings back no timer that its object has ended, and contradicts no reply.
-func (s *State) tieAllowsRetry(t *TaskRecord) Result {
+func (r *retentionStore) tieAllowsRetry(t *TaskRecord) Result {
 	switch x := t.tie(); {
 	case x.replied:
 		return refuse(Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.reply, t.ID)
-	case t.Source() == source.NamedTimer && !s.ties().holds(t):
+	case t.Source() == source.NamedTimer && !r.ties().holds(t):
 		return refuse(Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.timer, t.Namespace, t.ID)
-	case t.Source() == source.Reply && !s.ties().holds(t):
+	case t.Source() == source.Reply && !r.ties().holds(t):
 		return refuse(Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
-	case t.Source() == source.Reply && s.tasks[x.request] == nil && !s.hasOutcomeFor(t):
+	case t.Source() == source.Reply && r.live.tasks.byID[x.request] == nil && !r.live.tasks.hasOutcomeFor(t):
 		return refuse(Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.request)
 	}
 	return Result{Code: OK}

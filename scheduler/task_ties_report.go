@@ -42,18 +42,18 @@ func readTiedComplete(r *wire.Reader) (*Complete, error) {
 }
 
 // tiedSubmits checks the timers and replies of a report, and returns its submissions with their ties.
-func (s *State) tiedSubmits(t *TaskRecord, c *Complete) ([]*Submit, Result) {
+func (r *retentionStore) tiedSubmits(t *TaskRecord, c *Complete, level uint64) ([]*Submit, Result) {
 	switch {
 	case !c.hasTies():
 		return c.Submits, Result{Code: OK}
-	case s.Level < tiedMessages || !t.callsMethod() || c.Access != nil:
+	case level < tiedMessages || !t.callsMethod() || c.Access != nil:
 		return nil, refuse(Invalid, "only methods have named timers and replies, from feature level %d on", tiedMessages)
-	case max(len(c.Timers), len(c.Submits)) > s.submitLimit():
-		return nil, refuse(Limit, "the method has more than %d messages or changes of timers, which is the limit", s.submitLimit())
+	case max(len(c.Timers), len(c.Submits)) > submitLimit(level):
+		return nil, refuse(Limit, "the method has more than %d messages or changes of timers, which is the limit", submitLimit(level))
 	}
 	submits, added := slices.Clone(c.Submits), len(c.Replies)
 	for _, x := range c.Timers {
-		if !validID(x.Name, s.Level) {
+		if !validID(x.Name, level) {
 			return nil, refuse(Invalid, "%.200q is no valid name of a timer", x.Name)
 		}
 		if x.Task == "" {
@@ -62,7 +62,7 @@ func (s *State) tiedSubmits(t *TaskRecord, c *Complete) ([]*Submit, Result) {
 		if timer := tieSubmit(t, submits, x.Task, &tie{timer: x.Name}); timer == nil || timer.Namespace != t.Namespace {
 			return nil, refuse(Invalid, "the timer %s must call a method in its own namespace, without an ID or a unique key", x.Name)
 		}
-		if s.ties().owner(t.Namespace, x.Name) == "" {
+		if r.ties().owner(t.Namespace, x.Name) == "" {
 			added++
 		}
 	}
@@ -71,7 +71,7 @@ func (s *State) tiedSubmits(t *TaskRecord, c *Complete) ([]*Submit, Result) {
 			return nil, refuse(Invalid, "task %.200s is no reply to a request of the same method", id)
 		}
 	}
-	if s.ties().count(t.Namespace)+added > maxTies {
+	if r.ties().count(t.Namespace)+added > maxTies {
 		return nil, refuse(Limit, "namespace %s would have more than %d named timers and open requests, which is the limit", t.Namespace, maxTies)
 	}
 	return submits, Result{Code: OK}
@@ -106,25 +106,25 @@ func tieReply(parent *TaskRecord, submits []*Submit, id string) bool {
 }
 
 // withoutMovedTimers returns the subtasks of a task except those that replace a waiting timer, and so need no further memory.
-func (s *State) withoutMovedTimers(t *TaskRecord, children []*Submit) []*Submit {
+func (r *retentionStore) withoutMovedTimers(t *TaskRecord, children []*Submit) []*Submit {
 	return slices.DeleteFunc(slices.Clone(children), func(c *Submit) bool {
 		if c.tie == nil || c.tie.timer == "" {
 			return false
 		}
-		earlier := s.tasks[s.ties().owner(t.Namespace, c.tie.timer)]
+		earlier := r.live.tasks.byID[r.ties().owner(t.Namespace, c.tie.timer)]
 		return earlier != nil && earlier != t
 	})
 }
 
 // recordTies stores the timers and replies of a successful report, and returns the IDs of the timers that have lost their names.
 // It comes before the creation of the subtasks, because a request can expire at once.
-func (s *State) recordTies(t *TaskRecord, c *Complete) (replaced []string) {
-	s.ties().release(t)
+func (r *retentionStore) recordTies(t *TaskRecord, c *Complete) (replaced []string) {
+	r.ties().release(t)
 	for _, id := range c.Replies {
-		s.ties().set(t.Namespace, replyName(id), id)
+		r.ties().set(t.Namespace, replyName(id), id)
 	}
 	for _, x := range c.Timers {
-		if earlier := s.ties().set(t.Namespace, x.Name, x.Task); earlier != "" {
+		if earlier := r.ties().set(t.Namespace, x.Name, x.Task); earlier != "" {
 			replaced = append(replaced, earlier)
 		}
 	}
@@ -134,7 +134,7 @@ func (s *State) recordTies(t *TaskRecord, c *Complete) (replaced []string) {
 // cancelReplaced cancels the timers that a running method has replaced. No worker has them, see canFollow.
 func (s *State) cancelReplaced(by *TaskRecord, replaced []string) {
 	for _, id := range replaced {
-		if timer := s.tasks[id]; timer != nil {
+		if timer := s.tasks.byID[id]; timer != nil {
 			timer.addCause("task " + by.ID + " has replaced or cancelled the timer")
 			s.cancelTask(timer)
 		}

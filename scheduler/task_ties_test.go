@@ -139,7 +139,7 @@ func TestRequestStaysForItsReply(t *testing.T) {
 	if s.state.Task("o/1") != nil {
 		t.Error("the request outlasts its reply")
 	}
-	if n := s.state.ties().count("acct-1"); n != 0 {
+	if n := s.state.retention.ties().count("acct-1"); n != 0 {
 		t.Errorf("%d ties are left", n)
 	}
 }

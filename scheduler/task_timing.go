@@ -63,11 +63,11 @@ const (
 
 // horizon returns the longest time from now to a start time or deadline. Times end in the year
 // 2262, so the horizon stays a year before that, and no sum overflows into the past.
-func (s *State) horizon() int64 {
-	if s.Level < distantTimes {
+func (at moment) horizon() int64 {
+	if at.level < distantTimes {
 		return MaxAhead
 	}
-	left := math.MaxInt64 - MaxAhead - max(s.Clock, s.Today())
+	left := math.MaxInt64 - MaxAhead - max(at.now, at.today)
 	return min(max(left, 0), maxHorizon)
 }
 
@@ -173,7 +173,7 @@ func (s *State) timesAllowed(c *Submit, b *batch) Result {
 		return Result{Code: OK}
 	}
 	o := &c.Options.Timing
-	horizon := s.horizon()
+	horizon := s.moment().horizon()
 	switch most := s.Today() + horizon; {
 	case o.Deadline > most:
 		return refuse(Invalid, "the deadline of the task is more than %d days ahead", horizon/second/24/3600)
@@ -184,26 +184,26 @@ func (s *State) timesAllowed(c *Submit, b *batch) Result {
 }
 
 // setTimes computes the log times of a submitted task.
-func (s *State) setTimes(t *TaskRecord) {
+func (t *TaskRecord) setTimes(tasks taskTable, at moment) {
 	o := t.Options
 	if o == nil {
 		return
 	}
-	if at := o.At; at > 0 {
+	if start := o.At; start > 0 {
 		o.At = 0
-		at = s.logTime(at)
-		if at > s.Clock && at > t.NotBefore {
-			t.NotBefore = at
-			if s.Level >= Calendar {
-				o.At = at
+		start = at.logTime(start)
+		if start > at.now && start > t.NotBefore {
+			t.NotBefore = start
+			if at.level >= Calendar {
+				o.At = start
 			}
 		}
 	}
 	if o.Deadline > 0 {
-		o.Deadline = s.logTime(o.Deadline)
+		o.Deadline = at.logTime(o.Deadline)
 	}
-	t.setDeadline(s.Clock)
-	s.recordEndStates(t)
+	t.setDeadline(at.now)
+	t.recordEndStates(tasks)
 }
 
 // timing returns the Timing of a task. The caller must not change it, because tasks without

@@ -67,7 +67,7 @@ func (h *history) recordLive(s *State, c Command, effects []Effect) {
 		}
 	case *Retry:
 		again := slices.ContainsFunc(effects, func(e Effect) bool { return e.Kind == TaskEnded && e.Task.ID == c.ID })
-		if !h.ended[c.ID] || s.tasks[c.ID] == nil && !again {
+		if !h.ended[c.ID] || s.tasks.byID[c.ID] == nil && !again {
 			return
 		}
 		delete(h.ended, c.ID)
@@ -92,7 +92,7 @@ func (h *history) taskEnded(t *TaskRecord) {
 // no deadline has passed.
 func checkDue(s *State) error {
 	with := 0
-	for id, t := range s.tasks {
+	for id, t := range s.tasks.byID {
 		d := t.Deadline()
 		if d == 0 {
 			continue
@@ -103,7 +103,7 @@ func checkDue(s *State) error {
 		}
 	}
 	for i, d := range s.deadlines.byTime {
-		if !inOrder(s.deadlines.byTime, i) || s.tasks[d.task.ID] != d.task {
+		if !inOrder(s.deadlines.byTime, i) || s.tasks.byID[d.task.ID] != d.task {
 			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
 		}
 	}
@@ -155,7 +155,7 @@ func (s *scene) submit(id, ns string, o Timing) {
 // end completes a running task.
 func (s *scene) end(id string, st Status) {
 	s.t.Helper()
-	t := s.state.tasks[id]
+	t := s.state.tasks.byID[id]
 	if t == nil || t.State != Running {
 		s.t.Fatalf("task %s does not run: %+v", id, t)
 	}
@@ -194,7 +194,7 @@ func TestBackoff(t *testing.T) {
 			t.Errorf("the next deadline is %d, the task waits until %d", s.state.NextDeadline(), x.NotBefore)
 		}
 		s.reload()
-		until := s.state.tasks["a"].NotBefore
+		until := s.state.tasks.byID["a"].NotBefore
 		s.wait(until - s.now - 1)
 		s.wantState("a", Queued)
 		s.wait(1)

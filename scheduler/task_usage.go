@@ -66,13 +66,13 @@ func (t *TaskRecord) hasUsage() bool {
 
 // recordUsage stores the usage in the accepted report of a task, and adds it to the task's job. The peak
 // of a job leaves out its folds, because they do not get the memory for which the job asks.
-func (s *State) recordUsage(t *TaskRecord, u AttemptUsage) {
+func (l *jobTable) recordUsage(t *TaskRecord, u AttemptUsage, level uint64) {
 	u = u.plausible()
-	if s.Level < RecordedUsage || !u.known() {
+	if level < RecordedUsage || !u.known() {
 		return
 	}
 	t.Usage = u
-	j := s.jobs[t.Job]
+	j := l.open[t.Job]
 	if j == nil {
 		return
 	}
@@ -80,5 +80,5 @@ func (s *State) recordUsage(t *TaskRecord, u AttemptUsage) {
 	if t.FoldOf == "" {
 		j.PeakKiB = max(j.PeakKiB, u.PeakKiB)
 	}
-	s.touchJob(j)
+	l.touch(j)
 }

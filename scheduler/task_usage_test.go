@@ -89,7 +89,7 @@ func TestUsageOfAJob(t *testing.T) {
 func TestLimitsOfUsage(t *testing.T) {
 	s := usageFarm(RecordedUsage)
 	s.Step(&OpenJob{ID: "j"})
-	s.jobs["j"].CPUMicros = math.MaxInt64 - 1
+	s.jobs.open["j"].CPUMicros = math.MaxInt64 - 1
 	for id, c := range map[string]struct{ claimed, recorded AttemptUsage }{
 		"most":   {AttemptUsage{maxCPUMicros, maxPeakKiB}, AttemptUsage{maxCPUMicros, maxPeakKiB}},
 		"time":   {AttemptUsage{maxCPUMicros + 1, 7}, AttemptUsage{0, 7}},

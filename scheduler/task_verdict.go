@@ -32,7 +32,7 @@ func (s *State) judgeReport(t *TaskRecord, c *Complete, n *NamespaceRecord) verd
 	if r := s.completeAllowed(c, n); r.Code != OK {
 		return refusedVerdict(c, r, r.Detail)
 	}
-	v := verdict{report: c, parts: c.Parts, checked: s.stretchesAllow(t, c)}
+	v := verdict{report: c, parts: c.Parts, checked: s.steps.stretchesAllow(t, c, s.moment())}
 	if v.checked.Code == OK {
 		v.rerun, v.rerunBy, v.checked = s.checkSharing(t, c)
 	}
@@ -54,7 +54,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
 	case !c.Status.known(s.Level):
 		return refuse(Invalid, "the worker reported an unknown status")
-	case c.Status == Elsewhere && s.tasks[c.Task].Options.folder() == "":
+	case c.Status == Elsewhere && s.tasks.byID[c.Task].Options.folder() == "":
 		return refuse(Invalid, "the worker reported a missing folder, but the task needs none")
 	case c.Status == Snoozed && n != nil:
 		return refuse(Invalid, "a task in a namespace cannot be put off")
@@ -71,7 +71,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	case c.Status != Success:
 		return Result{Code: OK}
 	case c.Removes:
-		return s.ownRemovalAllowed(c, n)
+		return s.tasks.ownRemovalAllowed(c, n, s.Level)
 	case n == nil && !c.Delta.Empty():
 		return refuse(Invalid, "a private task reported a change of a namespace")
 	case n == nil:
@@ -98,7 +98,7 @@ func (s *State) outputsAllowed(t *TaskRecord, c *Complete, succeeds bool) (child
 	if r.Code != OK || !succeeds {
 		return nil, r
 	}
-	submits, r := s.tiedSubmits(t, c)
+	submits, r := s.retention.tiedSubmits(t, c, s.Level)
 	if r.Code != OK {
 		return nil, r
 	}

@@ -88,7 +88,7 @@ func (s *State) limitWait(t *TaskRecord, until int64) {
 	if until <= 0 || s.Level < WaitingHandlers || !t.IsTransaction() {
 		return
 	}
-	t.NotBefore = max(s.logTime(min(until, s.Today()+maxDelay)), s.Clock+1)
+	t.NotBefore = max(s.moment().logTime(min(until, s.Today()+maxDelay)), s.Clock+1)
 	t.Options.At = t.NotBefore          // it follows corrections of the calendar
 	if s.pending.redating.contains(t) { // but this one is in its time already
 		t.Options.At = 0
@@ -97,9 +97,9 @@ func (s *State) limitWait(t *TaskRecord, until int64) {
 }
 
 // dropWaitLimit is the opposite of limitWait, for a wait that ends before its time.
-func (s *State) dropWaitLimit(t *TaskRecord) {
+func (d *delayedTasks) dropWaitLimit(t *TaskRecord) {
 	if t.isDelayed() {
-		s.delayed.remove(t)
+		d.remove(t)
 		t.NotBefore, t.Options.At = 0, 0
 	}
 }

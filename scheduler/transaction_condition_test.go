@@ -113,8 +113,8 @@ func TestChannelKeepsOrder(t *testing.T) {
 		}
 		for m.run() {
 		}
-		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks) > 0 {
-			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks))
+		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks.byID) > 0 {
+			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks.byID))
 		}
 	})
 }

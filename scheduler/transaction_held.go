@@ -54,8 +54,8 @@ func (t *TaskRecord) isOrderedIn(im Import) bool { return im.Written && !t.isHan
 func (t *TaskRecord) isHandler() bool { return t.Options.workKind().Name == kinds.Handler }
 
 // needsClaim reports whether a queued transaction has limits and reserved places, but no claim.
-func (s *State) needsClaim(t *TaskRecord) bool {
-	if s.Level < heldTransactions || !t.placing.Joined() || !t.placing.Limited() || t.standing() != inLines {
+func (t *TaskRecord) needsClaim(level uint64) bool {
+	if level < heldTransactions || !t.placing.Joined() || !t.placing.Limited() || t.standing() != inLines {
 		return false
 	}
 	return slices.ContainsFunc(t.Options.imports(), func(im Import) bool { return t.wantsPlace(im) && !t.isOrderedIn(im) })
@@ -64,7 +64,7 @@ func (s *State) needsClaim(t *TaskRecord) bool {
 // secureTurn follows the moment at which a transaction that is below its limits becomes first in all its lines.
 func (s *State) secureTurn(t *TaskRecord) {
 	switch {
-	case s.needsClaim(t):
+	case t.needsClaim(s.Level):
 		s.setStanding(t, claiming)
 	case t.standing() == returned: // or an older task that each change wakes would end its claim each time
 		s.setStanding(t, unpassable)
@@ -75,7 +75,7 @@ func (s *State) secureTurn(t *TaskRecord) {
 func (s *State) stepAsideIfHeld(t *TaskRecord) {
 	switch {
 	case t.State != Queued || len(t.places) == 0 || t.behindIn() != nil:
-	case s.needsClaim(t) && !t.placing.BelowLimits(s.Clock):
+	case t.needsClaim(s.Level) && !t.placing.BelowLimits(s.Clock):
 		if s.takesTurn(t) {
 			s.stepAside(t)
 		}
@@ -109,7 +109,7 @@ func (s *State) returnToLines(t *TaskRecord) {
 	s.recordAbsent(t)
 	s.joinLines(t)
 	switch {
-	case !s.needsClaim(t) || !t.mayClaim():
+	case !t.needsClaim(s.Level) || !t.mayClaim():
 	case t.isHandler():
 		s.setStanding(t, returned)
 	default: // a cell must not pass older ones
@@ -154,12 +154,12 @@ func (s *State) endClaimsBehind(n *NamespaceRecord, at int) {
 func (s *State) reviewClaims(selects func(*TaskRecord) bool) {
 	affected := func(t *TaskRecord) bool {
 		waitsInLine := len(t.places) > 0 && t.State == Queued
-		return waitsInLine && selects(t) && (t.standing().claims() || s.needsClaim(t))
+		return waitsInLine && selects(t) && (t.standing().claims() || t.needsClaim(s.Level))
 	}
 	for _, t := range s.live.where(affected) {
 		switch {
 		case t.standing().claims() || s.mayDo(turning):
-			s.spend(turning, t)
+			s.entry.spend(turning, t)
 			s.stepAside(t)
 		case t.behindIn() == nil:
 			s.placement.Dequeue(&t.placing)

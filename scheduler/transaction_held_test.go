@@ -14,7 +14,7 @@ func checkClaims(s *State) error {
 	if len(s.heldBack) > 0 {
 		return fmt.Errorf("task %s has not stepped aside", s.heldBack[0].ID)
 	}
-	for id, t := range s.tasks {
+	for id, t := range s.tasks.byID {
 		if s.Level < heldTransactions && t.standing() != inLines {
 			return fmt.Errorf("task %s has a standing at level %d", id, s.Level)
 		}
@@ -36,7 +36,7 @@ func checkReserved(s *State, t *TaskRecord) error {
 	for _, n := range t.places {
 		i, imported := t.findImport(n.Name)
 		reserved := imported && (t.isHandler() || !t.Options.imports()[i].Written)
-		if reserved && s.queueState(queue).Paused && s.portion() == maxPortion { // beyond a portion, tasks step aside at their turn
+		if reserved && s.queueState(queue).Paused && s.memory.portion() == maxPortion { // beyond a portion, tasks step aside at their turn
 			return fmt.Errorf("task %s of a paused queue has reserved %s", t.ID, n.Name)
 		}
 		if reserved && t.behindIn() == nil && !s.canStart(t) {
@@ -100,7 +100,7 @@ func newHeldFarm(t *testing.T, limits SetQueue) heldFarm {
 	s.state.Step(&WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
 	s.state.Advance(second)
 	s.state.Step(&Submit{ID: "create", Kind: Run, Namespace: "stock"})
-	s.succeed(s.state.tasks["create"])
+	s.succeed(s.state.tasks.byID["create"])
 	limits.Name, limits.Paused = "q", new(true)
 	if r := s.state.Step(&limits); r.Code != OK {
 		t.Fatalf("the limits of the queue: %+v", r)
@@ -156,9 +156,9 @@ func TestHeldTransactionDoesNotStarve(t *testing.T) {
 			s := newHeldFarm(t, limits)
 			submitted(t, s.state, Submit{ID: "waiter", Namespace: "stock"}, OK, "")
 			s.submitHandler("held", "stock")
-			for round := 0; s.state.tasks["held"] != nil; round++ {
+			for round := 0; s.state.tasks.byID["held"] != nil; round++ {
 				if round == 9 {
-					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks["held"]))
+					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks.byID["held"]))
 				}
 				for i := range 2 {
 					submitted(t, s.state, Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, OK, "")
@@ -189,12 +189,12 @@ func TestHeldTransactionsCostLittle(t *testing.T) {
 			g := newTraffic(1, s.state)
 			s.state.Settle()
 			s.state.Step(&SetQueue{Name: "q", Paused: new(false)})
-			for steps := 0; len(s.state.tasks) > 0; steps++ {
+			for steps := 0; len(s.state.tasks.byID) > 0; steps++ {
 				if len(s.state.dirtyTasks) > few {
 					t.Fatalf("step %d has changed %d tasks", steps, len(s.state.dirtyTasks))
 				}
 				if steps == 100*held {
-					t.Fatalf("%d tasks do not end", len(s.state.tasks))
+					t.Fatalf("%d tasks do not end", len(s.state.tasks.byID))
 				}
 				s.state.Settle()
 				s.state.Advance(s.state.Clock + g.rnd.Int64N(9*second))

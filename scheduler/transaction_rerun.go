@@ -19,7 +19,7 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	case a == nil:
 		return false, "", Result{Code: OK}
 	}
-	if r := firstRefusal(s.accessAllowed(t, a), s.machineAccessAllowed(t, c)); r.Code != OK {
+	if r := firstRefusal(s.accessAllowed(t, a), s.workers.machineAccessAllowed(t, c)); r.Code != OK {
 		return false, "", r
 	}
 	if r := s.PermitsSubtask(t, s.access.actor, a.newNames(t)...); r.Code != OK {
@@ -87,7 +87,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	if by == "" {
 		s.blocked.setCondition(t, condition, s.Level)
 		s.blocked.add(t)
-		s.stepEvent(t)
+		s.steps.stepEvent(t, s.Clock)
 		s.limitWait(t, c.Until)
 		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return
@@ -119,8 +119,8 @@ func (s *State) wake(name string) {
 // wakeIf queues the blocked tasks of a namespace that it selects, the oldest first.
 func (s *State) wakeIf(name string, selects func(*TaskRecord) bool) {
 	for _, t := range s.blocked.take(name, selects) {
-		s.spend(waking, t)
-		s.dropWaitLimit(t)
+		s.entry.spend(waking, t)
+		s.delayed.dropWaitLimit(t)
 		t.sharing().RerunBy = name
 		s.touch(t)
 		s.enqueue(t)

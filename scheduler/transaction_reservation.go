@@ -34,9 +34,9 @@ func (t *TaskRecord) Granted() bool {
 }
 
 // continues reports whether the submission of a Commit renews or completes a reservation.
-func (s *State) continues(c *Submit, by string) bool {
-	t := s.tasks[c.ID]
-	return s.Level >= Reservations && t != nil && t.Reserves() && t.By == by && len(c.Body) <= MaxBodyBytes
+func (l taskTable) continues(c *Submit, by string, level uint64) bool {
+	t := l.byID[c.ID]
+	return level >= Reservations && t != nil && t.Reserves() && t.By == by && len(c.Body) <= MaxBodyBytes
 }
 
 // continueReservation renews a reservation, or gives it its Body.

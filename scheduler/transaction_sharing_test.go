@@ -68,7 +68,7 @@ func (g *traffic) others(own string) []string {
 }
 
 func (g *traffic) sharingCommand() Command {
-	for _, t := range g.s.tasks {
+	for _, t := range g.s.tasks.byID {
 		if a := (AttemptRef{t.ID, t.Attempt}); t.State == Running && t.IsTransaction() && g.reads[a] == nil {
 			g.reads[a] = g.s.stamps(t.Namespaces())
 		}
@@ -166,7 +166,7 @@ func (g *traffic) write(name string) Write {
 }
 
 func (g *traffic) addAccess(c *Complete) {
-	t := g.s.tasks[c.Task]
+	t := g.s.tasks.byID[c.Task]
 	reads := g.reads[AttemptRef{t.ID, t.Attempt}]
 	if t.InAdvance() && !g.one(10) {
 		reads, c.BaseVersion = stampsInSeries(g.s, t), sumOfVersions(g.s, t)
@@ -230,7 +230,7 @@ func (h *history) followTransaction(t *TaskRecord, c Command) {
 
 // checkLines checks that transactions stand in the right lines, and only in those.
 func checkLines(s *State) error {
-	for id, t := range s.tasks {
+	for id, t := range s.tasks.byID {
 		var is, want []string
 		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.due() {
 			want = t.placeNames()
@@ -294,7 +294,7 @@ func checkTasksInLines(s *State) error {
 					return err
 				}
 			}
-			if s.tasks[t.ID] != t || t.Home() != name && !slices.Contains(t.places, n) {
+			if s.tasks.byID[t.ID] != t || t.Home() != name && !slices.Contains(t.places, n) {
 				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
 			}
 		}

@@ -21,10 +21,10 @@ const (
 const commandLookahead = int64(80e6)
 
 // weightOf returns the duration with which an attempt counts in the average of its worker.
-func (s *State) weightOf(t *TaskRecord, took int64) int64 {
+func (t *TaskRecord) weightOf(took int64, level uint64) int64 {
 	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
 	isShort := 0 < took && took < commandLookahead
-	if s.Level >= earlierCommands && isCommand && isShort {
+	if level >= earlierCommands && isCommand && isShort {
 		return took * lookahead / commandLookahead
 	}
 	return took
@@ -50,17 +50,17 @@ const (
 func (t *TaskRecord) attemptBytes() int { return attemptOverhead + t.BodyBytes() }
 
 // isLaden reports whether a worker must get no more attempts in advance.
-func (s *State) isLaden(w *Worker) bool {
-	if s.Level < boundedAdvance {
+func (l *workerList) isLaden(w *Worker, level uint64) bool {
+	if level < boundedAdvance {
 		return false
 	}
-	hasItsShare := s.workers.running >= manyAttempts && len(w.tasks) >= 2*int(w.Slots)
+	hasItsShare := l.running >= manyAttempts && len(w.tasks) >= 2*int(w.Slots)
 	return hasItsShare || w.bytes >= maxWorkerBytes
 }
 
 // isExcessAdvance reports whether the placement has chosen a worker without a free slot that must get nothing in advance.
-func (s *State) isExcessAdvance(t *TaskRecord, w *Worker) bool {
-	hasEnough := s.isLaden(w) || w.runsOneAttempt(s.Level)
+func (l *workerList) isExcessAdvance(t *TaskRecord, w *Worker, level uint64) bool {
+	hasEnough := l.isLaden(w, level) || w.runsOneAttempt(level)
 	o := t.placing.Pool()
 	return hasEnough && w.place.LoadIn(o) >= w.place.SlotsIn(o) && w.aheadFor(t) > 0
 }
@@ -71,7 +71,7 @@ func (s *State) mayGetInAdvance(w *Worker, t *TaskRecord) bool {
 	if s.Level >= committedSideEffects && t.canActOutside(w) {
 		return false
 	}
-	return !s.isLaden(w) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
+	return !s.workers.isLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
 }
 
 // canActOutside reports whether an attempt on the worker could reach the network, or change files that outlast it.

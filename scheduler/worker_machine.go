@@ -234,8 +234,8 @@ func (s *State) bar(t *TaskRecord, token string) {
 
 // machineAccessAllowed checks that a worker machine reports only on namespaces that it has received. It may
 // name others only to ask for them.
-func (s *State) machineAccessAllowed(t *TaskRecord, c *Complete) Result {
-	if w := s.workers.get(t.Worker); w.By != "" && (c.Status != Incomplete || len(c.Access.Writes) > 0) {
+func (l *workerList) machineAccessAllowed(t *TaskRecord, c *Complete) Result {
+	if w := l.get(t.Worker); w.By != "" && (c.Status != Incomplete || len(c.Access.Writes) > 0) {
 		if names := c.Access.newNames(t); len(names) > 0 {
 			return refuse(Denied, "worker %s reported on namespace %s, which the task does not import", w.ID, names[0])
 		}

@@ -87,7 +87,7 @@ func (s *State) correctEnd(c *Return) {
 		return
 	}
 	for _, a := range c.Attempts {
-		if t := s.attemptOn(w, a); t != nil {
+		if t := s.tasks.attemptOn(w, a); t != nil {
 			d := t.Requirements().forPlacement().Duration
 			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
 				s.workers.setOffer(w, Offer{w.Offer.Amounts, s.Clock + d})

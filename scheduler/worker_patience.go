@@ -90,30 +90,30 @@ func (w *Worker) Silent() bool { return len(w.awaited) > 0 }
 
 // Awaited returns the attempts of a silent worker that have not ended.
 func (s *State) Awaited(w *Worker) []AwaitedAttempt {
-	return slices.DeleteFunc(slices.Clone(w.awaited), func(a AwaitedAttempt) bool { return s.attemptOn(w, a.AttemptRef) == nil })
+	return slices.DeleteFunc(slices.Clone(w.awaited), func(a AwaitedAttempt) bool { return s.tasks.attemptOn(w, a.AttemptRef) == nil })
 }
 
 // attemptOn returns the record of an attempt that the worker has, or nil.
-func (s *State) attemptOn(w *Worker, a AttemptRef) *TaskRecord {
-	if t := s.tasks[a.Task].LiveAttempt(a.Number); t != nil && w.has(t) {
+func (l taskTable) attemptOn(w *Worker, a AttemptRef) *TaskRecord {
+	if t := l.byID[a.Task].LiveAttempt(a.Number); t != nil && w.has(t) {
 		return t
 	}
 	return nil
 }
 
 // firstInSlot returns the first of the running tasks that share a slot with a running one.
-func (s *State) firstInSlot(t *TaskRecord) *TaskRecord {
+func (d *namespaceStore) firstInSlot(t *TaskRecord) *TaskRecord {
 	switch {
 	case t.InAdvance():
 		return t.places[0].tasks[0]
 	case t.Home() != "":
-		return s.Head(t.Namespace)
+		return d.head(t.Namespace)
 	}
 	return t
 }
 
 // follows reports whether a running task is behind another one in its namespace or series.
-func (s *State) follows(t *TaskRecord) bool { return s.firstInSlot(t) != t }
+func (d *namespaceStore) follows(t *TaskRecord) bool { return d.firstInSlot(t) != t }
 
 // patient returns the worker to which a command about patience refers.
 func (l *workerList) patient(id string, incarnation, level uint64) (*Worker, Result) {
@@ -138,7 +138,7 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 	kept := map[*TaskRecord]bool{}
 	w.awaited = nil
 	for _, a := range c.Awaited {
-		if t := s.attemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.follows(t) {
+		if t := s.tasks.attemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.follows(t) {
 			kept[t] = true
 			w.awaited = append(w.awaited, a)
 		}
@@ -149,7 +149,7 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 	s.workers.changed(w)
 	s.loseRivals(w, kept, c.Cause)
 	tasks := w.assigned()
-	spared := func(t *TaskRecord) bool { return kept[s.firstInSlot(t)] }
+	spared := func(t *TaskRecord) bool { return kept[s.namespaces.firstInSlot(t)] }
 	s.blame(w, w.begun(tasks, c.Began, c.Guess), spared, c.Cause)
 	tasks = slices.DeleteFunc(tasks, func(t *TaskRecord) bool { return kept[t] })
 	for _, t := range tasks {
@@ -178,7 +178,7 @@ func (s *State) workerHeard(c *WorkerHeard) Result {
 	s.workers.changed(w)
 	for _, a := range c.Resent {
 		// Started stays, because priorities, limits, pauses and unique keys were checked at that time.
-		if t := s.attemptOn(w, a); t != nil && s.Clock-t.Began() > second {
+		if t := s.tasks.attemptOn(w, a); t != nil && s.Clock-t.Began() > second {
 			t.options().resent = s.Clock - t.Started
 			s.ageChanged(t)
 		}
@@ -211,7 +211,7 @@ func (s *State) restartAge(t *TaskRecord) {
 }
 
 func (s *State) ageChanged(t *TaskRecord) {
-	s.touch(s.tasks[t.ID]) // t can be a second attempt
+	s.touch(s.tasks.byID[t.ID]) // t can be a second attempt
 	if w := s.workers.get(t.Worker); t.State == Running {
 		w.addBusy(t)
 		s.placement.SetCapacity(&w.place, w.capacity())

@@ -98,7 +98,7 @@ func (s *State) loseResumably(worker string, lose func() Result) Result {
 func (s *State) resumeHeld(c *WorkerUp) bool {
 	var tasks []*TaskRecord
 	for _, a := range c.Held {
-		if t := s.tasks[a.Task]; t.Resumable(c.Worker, c.Incarnation, a.Number) {
+		if t := s.tasks.byID[a.Task]; t.Resumable(c.Worker, c.Incarnation, a.Number) {
 			tasks = append(tasks, t)
 		}
 	}

@@ -88,12 +88,12 @@ func (c *DrainWorker) row() row { return drainWorkerRules.of(c) }
 
 func (s *State) auditDrainWorker(c *DrainWorker) {
 	if s.access.actor != "" { // otherwise a worker stops by itself
-		s.auditDrain(c.Worker, c.Drain)
+		s.access.auditDrain(c.Worker, c.Drain, s.moment())
 	}
 }
 
-func (s *State) auditDrain(worker string, drains bool) {
-	s.access.audit(s.moment(), adminEvents, "node.drain", worker, fmt.Sprintf("draining=%t", drains))
+func (a *accessControl) auditDrain(worker string, drains bool, at moment) {
+	a.audit(at, adminEvents, "node.drain", worker, fmt.Sprintf("draining=%t", drains))
 }
 
 var orderWorkerRules = rules[*OrderWorker]{
@@ -117,5 +117,5 @@ func (s *State) auditOrderWorker(c *OrderWorker) {
 		s.access.audit(s.moment(), adminEvents, "worker.stop", c.Worker, "")
 		return
 	}
-	s.auditDrain(c.Worker, c.Order == OrderDrain)
+	s.access.auditDrain(c.Worker, c.Order == OrderDrain, s.moment())
 }

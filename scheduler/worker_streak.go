@@ -113,7 +113,7 @@ func (s *State) followStreak(t *TaskRecord, c *Complete) {
 	case hasResults && len(s.health.streaks) > 0:
 		s.health.endStreak(s.health.streakOf(s.workers.get(t.Worker), t.work()))
 	case !hasResults && isNewFailure:
-		if j := s.talliedJob(t); j != nil {
+		if j := s.jobs.talliedJob(t, s.Level); j != nil {
 			s.extendStreak(j, t, c.Duration)
 		}
 	}
@@ -278,11 +278,11 @@ func (h *workerHealth) streaksChanged(w *Worker) {
 
 // isUntriedAdvance reports whether a worker would get a task in advance, although it has no result in the task's job. If the
 // worker is broken, it would fail all such tasks before a cooldown could begin. Cells need nothing of their machine.
-func (s *State) isUntriedAdvance(t *TaskRecord, w *Worker) bool {
+func (l *jobTable) isUntriedAdvance(t *TaskRecord, w *Worker, level uint64) bool {
 	if w.place.Load() < int(w.Slots) || w.ahead() == 0 || t.Home() != "" || !leadsToMachineCode(t.Options) {
 		return false
 	}
-	j := s.talliedJob(t)
+	j := l.talliedJob(t, level)
 	return j != nil && j.Tallies.lacksResults(w.ID)
 }
 

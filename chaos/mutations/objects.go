@@ -13,7 +13,7 @@ var objectMutations = []mutation{
 	},
 	{
 		name: "replaced-timer", what: "a replaced or cancelled timer still fires", promise: "a timer fires once", scenario: "objects",
-		edits: []edit{{"scheduler/task_ties_report.go", "timer := s.tasks[id]; timer != nil", "timer := s.tasks[id]; false"}},
+		edits: []edit{{"scheduler/task_ties_report.go", "timer := s.tasks.byID[id]; timer != nil", "timer := s.tasks.byID[id]; false"}},
 	},
 	{
 		name: "left-timer", what: "the removal of an object leaves its named timers", promise: "a timer fires once", scenario: "objects",

@@ -62,7 +62,7 @@ var retentionMutations = []mutation{
 	breakRetention("needed-task", "a task expires while another one depends on it", "TestNeededTaskOutlastsItsShelf",
 		edit{retentionFile, "case at.level >= OrderedFolds && r.needed(l.id, at),", "case false,"}),
 	breakRetention("purge-needed", "a result of an open job can be removed", "TestPurge$",
-		edit{"scheduler/task_retry.go", "case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):", "case s.retention.needed(t.ID, s.moment()):"}),
+		edit{"scheduler/task_retry.go", "case s.jobs.open[t.Job] != nil || s.retention.needed(t.ID, s.moment()):", "case s.retention.needed(t.ID, s.moment()):"}),
 	breakRetention("purge-full", "full disks prevent the removal of succeeded tasks", "TestMonth",
 		edit{"scheduler/task_rules.go", "adds:      never[taskCommand],", "adds: func(_ *State, c taskCommand) bool { _, purges := c.(*PurgeTask); return purges },"}),
 	breakRetention("shelved-job", "the removal of a job leaves its tasks on the shelves", "TestJobRemovalSearchesTheShelves",

@@ -13,7 +13,7 @@ import (
 const otherMemory = 448 << 20
 
 // accountLimit returns the limit of the scheduler's account for a node with this much memory. Half of the rest stays free for
-// garbage, for the reserve above the limit, and for a second state while a snapshot is installed. State.nodeMemory in
+// garbage, for the reserve above the limit, and for a second state while a snapshot is installed. memoryAccount.nodeMemory in
 // package scheduler inverts this rule.
 func accountLimit(memory uint64) uint64 {
 	const smallNodePart = 5
