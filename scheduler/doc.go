@@ -16,42 +16,87 @@
 // State is the state machine of the tasks, together with their jobs and workers. [TaskState] explains
 // that machine. Read it first.
 //
-// Four components own the data that tasks use. They never call State: it passes them the time and the
-// level, and acts on their answers.
+// Four components own the data that tasks use. The tables in this section name the fields of State.
 //
-//	blobStore       chunks, programs, files and large results
-//	namespaceStore  namespaces with their items, history and stamps; large items refer to chunks
-//	accessControl   the keys of the nodes, the tokens and their rights, and the audit log
-//	retentionStore  finished tasks and jobs, until they expire or a limit displaces them
+//	blobs       chunks, programs, files and large results
+//	namespaces  namespaces with their items, history and stamps; large items refer to chunks
+//	access      the keys of the nodes, the tokens and their rights, and the audit log
+//	retention   finished tasks and jobs, until they expire or a limit displaces them
 //
-// Smaller parts keep one list or count each. They do not know State either, and those with records
-// load and write them:
+// Smaller parts keep one list or count each. Those with records load and write them.
 //
-//	liveList         the tasks that are not final, by submission
-//	delayedTasks     the tasks that wait for their time
-//	deadlineList     the tasks that have a deadline
-//	dependencies     the tasks that wait for others
-//	blockedTasks     the tasks that wait for a change of a namespace
-//	uniqueKeys       the owners of unique keys
-//	checkpointList   the progress that attempts have saved for later ones
-//	unfinishedTasks  the tasks that a retry of their job must handle
-//	removalList      the removed jobs of which tasks may remain
-//	workerList       the workers with their tasks
-//	workerHealth     the failures of each work on each worker
-//	queueList        the settings and limits of queues
-//	scheduleList     the schedules and their next times
-//	deploymentList   the programs that patterns of namespaces run
-//	messageList      the waiting messages and timers of methods, by namespace
-//	reusableTasks    the successful tasks of each fingerprint
-//	memoryAccount    the memory of the live tasks and open jobs, its backlogs and its limit
-//	pending          the changes of many tasks that later entries continue, see portion.go
+//	tasks           the tasks by their ID
+//	live            the tasks that are not final, by submission
+//	delayed         the tasks that wait for their time
+//	deadlines       the tasks that have a deadline
+//	dependencies    the tasks that wait for others
+//	blocked         the tasks that wait for a change of a namespace
+//	latecomers      the tasks that wait behind withheld messages, or for the store of a stretch
+//	messages        the waiting messages and timers of methods, by namespace
+//	otherTimers     the other delayed tasks, by namespace
+//	pulled          the tasks that a waiting call takes out of a backlog
+//	secondAttempts  the number of tasks with two attempts
+//	uniqueKeys      the owners of unique keys
+//	checkpoints     the progress that attempts have saved for later ones
+//	jobs            the jobs by their ID
+//	unfinished      the tasks that a retry of their job must handle
+//	unfolded        the finished tasks whose results wait for an ordered fold
+//	removals        the removed jobs of which tasks may remain
+//	steps           the steps and loops, with their stretches and journals
+//	workers         the workers with their tasks
+//	health          the failures of each work on each worker
+//	queues          the settings and limits of queues
+//	schedules       the schedules and their next times
+//	deployments     the programs that patterns of namespaces run
+//	memory          the memory of the live tasks and open jobs, its backlogs and its limit
+//	placement       the tasks that can start, and the capacity of the workers
 //
-// Package internal/placement chooses the next task and its worker. workerList and queueList pass their
+// Package internal/placement chooses the next task and its worker. workers and queues pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
 //
-// apply.go passes each command to its rule, and state.go loads and stores the state. The names of most
-// other files begin with their subject: task, transaction, job, worker, queue, retention, namespace,
-// deployment, blob, access or query.
+// The remaining fields describe the whole farm, or work in progress:
+//
+//	counters, cluster              the level, the clock, the sequence numbers and the farm's ID
+//	full, pause                    the reasons why the farm assigns no tasks
+//	workerless, commits, heldBack  work that followUp does before the command ends
+//	extensible, cancelled          the same
+//	stopping                       the same, for jobs
+//	entry                          the portion that the current log entry has used, see portion.go
+//	pending, folding               the changes of many tasks that later entries continue
+//	effects, effectsTaken          the orders for the leader
+//	rec, dirtyTasks, encoder       the records, and the tasks that Settle must write to them
+//	fullBackoffs                   a setting for tests
+//
+// # Where a rule belongs
+//
+// A method of State can change everything, so a reader must study its body and all that it calls. No
+// part knows State. So write a rule as a method of the part or record that it needs, and pass the
+// level, the time or a moment:
+//
+//	func (l *stepStore) loseStretch(x *stepRecord, cause string, now int64)
+//
+// State has the rules that join several parts, the cells of rows, and the released queries.
+// TestStateGainsNoMethods fails if their number rises.
+//
+// # Files
+//
+// The name of a file begins with its subject:
+//
+//	state, apply, command    the state, the way of a command to its rule, and the encoding of commands
+//	level, rules, lasting    feature levels, and the two tables below
+//	task, transaction, job   the work, from its submission to its end
+//	steps, journal           steps, loops and stretches, and the output that loops keep
+//	worker, queue, schedule  the workers, the limits of queues, and tasks that recur
+//	namespace, deployment    the contexts, and the programs that they run
+//	blob, checkpoint         large values and files, and the saved progress of attempts
+//	access, receipt          rights, and the notes that make requests repeatable
+//	retention, observer      finished tasks, and the events for their index
+//	memory, full, portion    the limits of the nodes' memory, of their disks, and of one log entry
+//	calendar, starts         the two clocks, and the numbered starts of nodes
+//	refound, pause           restored farms
+//	lastbackup               the date of the last backup
+//	query, checkrecords      reading and verifying the state
+//	released                 functions that only released programs need
 //
 // # Tables
 //
@@ -70,6 +115,8 @@
 // own copy. Each Complete names the version from which the attempt started. Step refuses a
 // report that does not continue from the current version.
 //
+// The report of a current attempt gets a verdict (task_verdict.go), which applyReport carries out.
+//
 // Patch, Drop, Restore and Fork need no worker: Step carries them out when it is their turn.
 // Each version of a namespace has an undo record, and the state keeps the last
 // HistoryVersions of them. A Restore applies the undo records back to the requested version
@@ -85,6 +132,37 @@
 //
 // The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
 // can remove its namespace together with its timers (task_messages.go).
+//
+// # Steps, loops and stretches
+//
+// A step runs one task, its part, in each namespace of a group, and withholds the messages of the
+// parts until their receivers are ready (steps.go). A loop is a step whose parts the scheduler creates
+// itself, round after round (steps_loop.go). Its tasks vanish with their round, and its journal keeps
+// their output, values and files (journal.go). With OpenStep.StoreEvery, many rounds form a stretch.
+// Their changes stay on the workers as drafts, until a store commits them together (steps_stretch.go).
+//
+// An event only counts, and marks its step as changed. Before the command ends, followUp calls
+// advanceStep, which draws the consequences. One round of a loop takes this way:
+//
+//	openStep       records the loop, after the client has checked its options (tasks/loop_stores.go)
+//	advanceLoop    begins a round when all tasks of the round before have succeeded
+//	beginStretch   opens a stretch, if the loop has an interval and an ordinary round has succeeded
+//	createCells    creates the parts, which are assigned like other tasks
+//	placeOnDraft   keeps a member with a draft on its holder
+//	DraftOf        gives the leader the stretch and the member's count of tasks, for the assignment
+//	judgeReport    checks the report of the worker
+//	lossInReport   compares the stretch and the count in the report with the record
+//	keepChanges    applies the changed items, or only counts the task for the draft
+//	linkToStep     makes each submission of the task a message of the next wave
+//	leaveStep      counts the finished task
+//	admitWave      lets the next wave of messages into the lines, when a wave has ended
+//	endRound       counts the round, and lets a stretch continue or store
+//	advanceStore   creates one task in each member, which reports its draft
+//	advanceCommit  applies all drafts, and closes the stretch
+//
+// Between DraftOf and the report, the worker compares the count with its own before any code runs
+// (internal/run/agent/attempts/draft.go), and its process keeps the changes. If a draft is missing
+// or a task fails, dropStretch takes the loop back to its stored round (steps_stretch_loss.go).
 //
 // # Jobs
 //

@@ -32,6 +32,37 @@ func TestPartsDoNotKnowState(t *testing.T) {
 	}
 }
 
+// methodsOfState is the number of State's methods. Lower it when a method goes, and never raise it.
+const methodsOfState = 700
+
+// TestStateGainsNoMethods keeps new rules on the parts and records, whose methods can change less.
+func TestStateGainsNoMethods(t *testing.T) {
+	count := 0
+	for _, f := range parse(t, ".", isSource).files {
+		for _, d := range f.Decls {
+			fn, isFunction := d.(*ast.FuncDecl)
+			if isFunction && actsAsMethodOfState(fn) {
+				count++
+			}
+		}
+	}
+	switch {
+	case count > methodsOfState:
+		t.Errorf(`State has %d methods instead of %d: see "Where a rule belongs" in doc.go`, count, methodsOfState)
+	case count < methodsOfState:
+		t.Errorf("State has only %d methods: lower methodsOfState", count)
+	}
+}
+
+// actsAsMethodOfState reports whether a function has the receiver State, or is a private function that
+// takes a State instead. The generic cells of rows do not count, because a method cannot be generic.
+func actsAsMethodOfState(fn *ast.FuncDecl) bool {
+	if fn.Recv != nil {
+		return mentionsState(fn.Recv)
+	}
+	return !fn.Name.IsExported() && fn.Type.TypeParams == nil && mentionsState(fn.Type.Params)
+}
+
 // The compiler generates a wrapper for each of State's methods in each type that embeds it. That
 // adds more than a second to every build of these tests.
 func TestNoTypeEmbedsState(t *testing.T) {
