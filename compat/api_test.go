@@ -19,7 +19,7 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 9 to 10": "it is defined as the highest level of the build",
+	"farm/scheduler: NewestLevel: value changed from 10 to 11": "it is defined as the highest level of the build",
 }
 
 // Programs that compile with the last release also compile with this version, and new names have a reason.

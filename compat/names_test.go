@@ -25,61 +25,7 @@ const notForUsers = "It is not meant for users."
 
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
-var needed = map[string][]string{
-	"a list shows the engines of namespaces without reading all their items": {"scheduler.State.FirstKey"},
-	"a set gives a new namespace the engine of FARM_ENGINE":                  {"namespace.Given.Engine"},
-	"the leader retries the tasks of a job in the order of their inputs":     {"replica/apiconv.Retry"},
-	"the leader tells that a straggling batch will yield":                    {"replica/apiconv.MayYield", "replica/apiconv.WillYield"},
-	"an undo reports the messages that it has removed and kept": {
-		"scheduler.StepInfo.Kept", "scheduler.StepInfo.Removed", "scheduler.StepDetails.Kept", "scheduler.StepDetails.Removed",
-	},
-	"a loop can store its variables only now and then": {
-		"scheduler.OpenStep.StoreEvery", "scheduler.Complete.Stretch", "scheduler.Complete.Draft", "scheduler.DraftLost",
-		"scheduler.Draft", "scheduler.State.DraftOf", "scheduler.StretchInfo", "scheduler.StepInfo.StretchInfo", "scheduler.StepDetails.StretchInfo",
-	},
-	"the leader shows the stores and losses of a loop": {
-		"scheduler.StepInfo.FailedRound", "scheduler.StepDetails.FailedRound",
-		"scheduler.StepInfo.LastLoss", "scheduler.StepDetails.LastLoss",
-		"scheduler.StepInfo.Losses", "scheduler.StepDetails.Losses",
-		"scheduler.StepInfo.LossesInRow", "scheduler.StepDetails.LossesInRow",
-		"scheduler.StepInfo.RunningRound", "scheduler.StepDetails.RunningRound",
-		"scheduler.StepInfo.StoreEvery", "scheduler.StepDetails.StoreEvery",
-		"scheduler.StepInfo.StoredAt", "scheduler.StepDetails.StoredAt",
-		"scheduler.StepInfo.StoresBecause", "scheduler.StepDetails.StoresBecause",
-		"scheduler.StepInfo.Storing", "scheduler.StepDetails.Storing",
-	},
-	"the status leaves out the failures that a job has replaced or a user has removed": {
-		"scheduler.Handling", "scheduler.Unhandled", "scheduler.Replaced", "scheduler.Dismissed", "scheduler.TaskRecord.Handling",
-	},
-	"the benchmarks of the engines compare cells with these compiled functions": {
-		"engine/bench/programs.Heap", "engine/bench/programs.Iterate", "engine/bench/programs.Mirrors",
-		"engine/bench/programs.Records", "engine/bench/programs.Rotate",
-	},
-	"the leader shows what a loop keeps of its rounds": {
-		"scheduler.Journal", "scheduler.JournalBundle", "scheduler.JournalEntry", "scheduler.JournalQuery", "scheduler.State.Journal",
-	},
-	"the leader continues a loop by its ID alone":                 {"scheduler.State.RetryOfLoop"},
-	"the leader names --store-every to a loop that mostly stores": {"scheduler.State.LoopWithoutStretches"},
-	"nodes derive the cautions of a task when it is read":         {"scheduler.State.Cautions", "replica/apiconv.Cautions"},
-	"the vm calls native code without reflection, and only package rtype may be unsafe": {
-		"engine/vm/rtype.Operand", "engine/vm/rtype.Signature", "engine/vm/rtype.NewSignature",
-		"engine/vm/rtype.Words", "engine/vm/rtype.WordCaller", "engine/vm/rtype.NewWordFuncMaker",
-		"engine/vm/rtype.IsWordFunc", "engine/vm/rtype.IsReflectFunc", "engine/vm/rtype.Element", "engine/vm/rtype.Neighbor",
-	},
-	"the process of a worker keeps the rounds of a loop without encoding them": {
-		"namespace/live.Loaded.RunKeeping", "namespace/live.Loaded.EncodeDraft", "namespace/live.Loaded.HasDraft", "namespace/live.ErrDraft",
-	},
-	"a script can start again, and a loop can be repaired": {
-		"scheduler.InterruptStep", "scheduler.SkipMessage", "scheduler.StepDetails.Overwrites", "scheduler.StepDetails.Repaired",
-	},
-	"a restored farm can begin paused": {
-		"scheduler.EndPause", "scheduler.Refounding.Paused", "scheduler.State.Paused", "replica.RestoreConfig.Paused",
-	},
-	"namespace/live only warns of a type that changes through a constant":               {"engine/cell.Unit.DerivedTypes"},
-	"package namespace refuses to cut JSON to an old form, and cannot import the codec": {"namespace/value.ChangedLength"},
-	"package backup reads the folders of stopped nodes":                                 {"replica.Salvage", "replica.Salvaged", "replica.ErrSalvage"},
-	"tools try the end of a log without changing the folder":                            {"fsm.Machine.Rehearsal"},
-}
+var needed = map[string][]string{}
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.
 func checkNewNames(t *testing.T, old, current map[string]*types.Package) {

@@ -31,7 +31,7 @@ var released embed.FS
 // Releases returns the names of the releases that can build programs, the newest first. The names are
 // commits instead of numbers, because released builders look for them in the folder releases.
 func Releases() []string {
-	return []string{"baa8fd5", "5f92a18", "95a6677", "b9ecfdb", "0556f48", "c3fa948", "0959399"}
+	return []string{"a0ee9f9", "baa8fd5", "5f92a18", "95a6677", "b9ecfdb", "0556f48", "c3fa948", "0959399"}
 }
 
 // Files returns the source for a package farm with the given import path. The keys are paths below its folder, with
