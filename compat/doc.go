@@ -15,6 +15,7 @@
 //	apiary/   a module with a program that uses the additions of 0.7, and with its test
 //	harbour/  a module with a program that uses the additions of 0.8, and with its test
 //	brewery/  a module with a program that uses the additions of 0.9, and with its test
+//	pottery/  a module with a program that uses the additions of 0.10
 //
 // Their data is in testdata/stored, which is a module of its own so that users do not download it:
 //
@@ -35,13 +36,16 @@
 //	0.8-plain.backup  a backup of that farm
 //	0.9-wal.tar.gz    the folder of a killed, secured node with loops, recorded steps, far timers, reads and yielded batches
 //	0.9-plain.backup  a backup of that farm, which also has the chunks of the folder, with an executable for amd64
+//	0.10-wal.tar.gz   the folders of killed, secured nodes with stretches, journals, named setups, kept failures and a pause
+//	0.10-plain.backup a backup of the largest of these farms
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.
 //
 // A new release needs a line in farm/internal/dev/released, its data and backup, a program that uses its
 // additions, and empty lists harmless in api_test.go, needed in names_test.go and corrected in uses_test.go.
-// The tests that build the release before it then leave the gate, in farm/internal/dev/suite.
+// The tests that build the release before it then leave the gate, in farm/internal/dev/suite. So the list
+// in openwork_test.go moves to a file and a test of its own, and a list for the next level begins.
 //
 // Every clone has the data of all releases, so keep it small. A farm without a program needs about
 // 0.3 MB in each file, and an executable adds 2.5 MB. So store at most one executable, and leave the

@@ -120,6 +120,9 @@ func TestBrewerysTests(t *testing.T) {
 	goInModule(t, "testdata/brewery", "test", "-count=1", "-vet=off", "./vat")
 }
 
+// A program that uses the additions of release 0.10 does the same.
+func TestPotteryProgram(t *testing.T) { checkProgram(t, "pottery", released.Level10) }
+
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".
 func checkProgram(t *testing.T, name string, r released.Release, flags ...string) {
@@ -127,7 +130,8 @@ func checkProgram(t *testing.T, name string, r released.Release, flags ...string
 	source := "testdata/" + name
 	_, err := os.Stat(filepath.Join(source, "go.mod"))
 	isModule := err == nil
-	run := func(t *testing.T, program, binary string) {
+	// binary runs the farm, and own runs the nodes that the program starts itself.
+	run := func(t *testing.T, program, binary, own string) {
 		dir := t.TempDir()
 		if isModule { // the program lets farm compile a package of its module
 			if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
@@ -136,13 +140,18 @@ func checkProgram(t *testing.T, name string, r released.Release, flags ...string
 		}
 		farm := startDevOf(t, binary, dir, nil, append([]string{"-n", "1"}, flags...)...)
 		cmd := exec.CommandContext(t.Context(), program)
-		if r == released.Level9 { // its program also starts nodes of its own
-			cmd.Args = append(cmd.Args, binary)
+		if r.Level >= released.Level9.Level {
+			cmd.Args = append(cmd.Args, own)
 		}
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "FARM_ADDR="+farm.addrs)
-		got, err := cmd.CombinedOutput()
-		if want := readText(t, source, "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {
-			t.Errorf("the program ended with %v and printed:\n%s\nIt must print:\n%s", err, got, want)
+		var got bytes.Buffer
+		cmd.Stdout, cmd.Stderr = &got, &got
+		if r == released.Level10 { // its program causes warnings, which are for people
+			cmd.Stderr = t.Output()
+		}
+		err := cmd.Run()
+		if want := readText(t, source, "expected.txt"); err != nil || strings.TrimSpace(got.String()) != want {
+			t.Errorf("the program ended with %v and printed:\n%s\nIt must print:\n%s", err, &got, want)
 		}
 	}
 	today := filepath.Join(t.TempDir(), name)
@@ -151,12 +160,19 @@ func checkProgram(t *testing.T, name string, r released.Release, flags ...string
 	} else {
 		today = buildProgram(t, "farm/compat/"+source)
 	}
-	t.Run("this version", func(t *testing.T) { run(t, today, current) })
-	t.Run("farm of the release", func(t *testing.T) { run(t, today, releaseBinary(t, r)) })
+	t.Run("this version", func(t *testing.T) { run(t, today, current, current) })
+	t.Run("farm of the release", func(t *testing.T) {
+		old := releaseBinary(t, r)
+		run(t, today, old, old)
+	})
 	t.Run("library of the release", func(t *testing.T) {
 		program := filepath.Join(t.TempDir(), name)
 		needHistory(t, r.BuildProgram(t.Context(), source, program))
-		run(t, program, current)
+		own := current
+		if r == released.Level10 { // its program reads the folder of such a node, and no library reads a newer one
+			own = releaseBinary(t, r)
+		}
+		run(t, program, current, own)
 	})
 }
 

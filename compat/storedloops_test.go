@@ -163,11 +163,10 @@ func checkStoredStepRecords(t *testing.T, farm *dev) {
 	farm.mustMention(t, args{"exec", "--id", "reset", "reset{0..2}", "total++"}, "warning", "reset1")
 }
 
-// hasRounds returns a step that checks the values of a stored loop after some rounds. They depend
-// on the order of all messages. In each round, a namespace adds to its value and sends it to all,
-// and then gets a 1 in a second wave.
-func hasRounds(what string, rounds int, loop string) step {
-	var x [3]int
+// valuesAfter returns the values of a stored loop after some rounds. They depend on the order of
+// all messages. In each round, a namespace adds to its value and sends it to all, and then gets a 1
+// in a second wave.
+func valuesAfter(rounds int) (x [3]int) {
 	for round := 1; round <= rounds; round++ {
 		for i := range x {
 			x[i] += round * (i + 1)
@@ -178,6 +177,12 @@ func hasRounds(what string, rounds int, loop string) step {
 			}
 		}
 	}
+	return x
+}
+
+// hasRounds returns a step that checks these values.
+func hasRounds(what string, rounds int, loop string) step {
+	x := valuesAfter(rounds)
 	return prints(what, fmt.Sprintf("%d\n%d\n%d", x[0], x[1], x[2]), "get", "-o", "{{.value}}", loop+"{0..2}", "x")
 }
 

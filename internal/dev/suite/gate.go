@@ -38,6 +38,7 @@ var gateChoices = map[string]choice{
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestStoredDeployment", "TestStoredDeploymentInABackup", "TestGoValues", "TestGeneratedUses",
 		"TestStoredReplies", "TestStoredRepliesInABackup", "TestStoredLoops", "TestStoredLoopsInABackup", "TestOpenWorkAcrossAnUpgrade",
+		"TestStoredStretches", "TestStoredStretchesInABackup",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestOverviewShowsLoops", "TestPageOfALoop", "TestRightsOfTheToken", "TestShownCommandsWork"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},

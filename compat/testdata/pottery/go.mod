@@ -1,0 +1,3 @@
+module example.test/pottery
+
+go 1.26
