@@ -11,6 +11,8 @@ import "farm/internal/wire"
 // creates the task night.6/1/r1, and night.6 is Replaced. A later "farm task remove night.6" makes
 // it Dismissed. The results of the inputs 6, 8 and 9 are readable all the time.
 //
+// A new task can take the ID of some removed tasks, see job_removedid.go.
+//
 // Below the level keptFailures, a replaced task stays parked, and a removal deletes the record.
 
 // Handling records how a failed or cancelled task of a job was dealt with, if at all.

@@ -336,7 +336,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		if !strings.Contains(it.ID, "/") || isFoldID(it.ID) {
 			return refuse(Invalid, "%q is not a valid ID for a task that replaces another", it.ID)
 		}
-		if r := s.tasks.replacementIDAvailable(it.ID, t, s.Level); r.Code != OK {
+		if r := s.retention.replacementIDAvailable(it.ID, t, s.Level); r.Code != OK {
 			return r
 		}
 	}
@@ -345,17 +345,20 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 
 // replacementIDAvailable refuses an ID that remains from an earlier task with the ID of t. createReplacement would
 // take that task for its own, and the job would succeed without the input.
-func (l taskTable) replacementIDAvailable(id string, t *TaskRecord, level uint64) Result {
+func (r *retentionStore) replacementIDAvailable(id string, t *TaskRecord, level uint64) Result {
 	if level < distinctReplacements {
 		return Result{Code: OK}
 	}
-	x := l.find(id)
-	isOwn := x != nil && x.Job == t.Job && x.Order > t.Order // the command is a repetition
-	if x == nil || isOwn {
+	x := r.task(id)
+	if x == nil || x.replaces(t) || r.yieldsID(x, level) {
 		return Result{Code: OK}
 	}
 	return refuse(Conflict, `the retry of task %s needs the ID %s, which an earlier task has: use "farm task remove --force %[2]s", or remove its job`, t.ID, id)
 }
+
+// replaces reports whether a task with the ID of a replacement comes from a retry of old, so that the
+// command is a repetition.
+func (t *TaskRecord) replaces(old *TaskRecord) bool { return t.Job == old.Job && t.Order > old.Order }
 
 // reopenJob opens a finished job again.
 func (s *State) reopenJob(j *Job) {
@@ -372,9 +375,11 @@ func (s *State) reopenJob(j *Job) {
 // requirements of t.
 func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requires *Requirements) {
 	it := &c.Items[i]
-	if s.Task(it.ID) != nil {
+	x := s.Task(it.ID)
+	if x != nil && (x.replaces(t) || !s.retention.yieldsID(x, s.Level)) {
 		return
 	}
+	s.retention.freeID(x, s.moment())
 	switch {
 	case t.FoldOf != "":
 		j.Folds++

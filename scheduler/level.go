@@ -399,6 +399,10 @@ const (
 	correctedCells = 10
 	// skippedMessages is the level from which a loop can continue without a failed message. See SkipMessage.
 	skippedMessages = 10
+
+	// freedIDs is the level from which a new task can take the ID of a removed task that its job keeps.
+	// See job_removedid.go.
+	freedIDs = 11
 )
 
 // RaiseLevel raises the feature level.

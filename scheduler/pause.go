@@ -134,7 +134,7 @@ func (s *State) pauseForCommand(row row, c Command) Result {
 	}
 	// The only new task that comes here is a Drop, whose client would wait for the whole pause.
 	drop, isSubmit := c.(*Submit)
-	if isSubmit && s.Task(drop.ID) == nil && s.hasTasksAhead(drop.Namespace) {
+	if isSubmit && !s.retention.isRepetition(drop, s.Level) && s.hasTasksAhead(drop.Namespace) {
 		const text = `the farm is paused, so the tasks of %s cannot finish first: see "farm task list --ns %[1]s"`
 		return crowded(text, drop.Namespace)
 	}

@@ -175,10 +175,10 @@ func (l *stepStore) spaceForStep(x *stepRecord) Result {
 // find the same task, so the cell then has the ID of the step. But "round1-2" can be both a step
 // and a cell of the step "round1", and such a cell is never adopted.
 func (s *State) claimIDs(c *OpenStep, x *stepRecord) Result {
-	namesake := s.Task(c.ID)
+	namesake := s.retention.holderOf(c.ID, s.Level)
 	mayBeSingle := (c.Watched || c.Resume) && !group.IsGeneratedStep(c.ID)
 	switch {
-	case x.isLoop() && namesake != nil:
+	case x.isLoop() && s.Task(c.ID) != nil: // a loop replaces no record, which would then hide it
 		return refuse(Conflict, "there is a task %s: use another ID for the loop", c.ID)
 	case x.isLoop() && c.Resume:
 		return refuse(NotFound, "there is no loop %s to resume: check its ID", c.ID)
@@ -189,7 +189,7 @@ func (s *State) claimIDs(c *OpenStep, x *stepRecord) Result {
 	}
 	for i := range x.group {
 		id := x.cellID(0, i)
-		switch t := s.Task(id); {
+		switch t := s.retention.holderOf(id, s.Level); {
 		case s.steps.hasOpenLoop(id):
 			return takenByLoop(id)
 		case t.isOfOtherStep(c.ID):

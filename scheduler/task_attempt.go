@@ -123,9 +123,10 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.steps.countVote(t, c)
 		s.recordDuplicates(t, c.Submits, children)
 		s.tasks.recordPassedKey(t, children, s.moment())
-		s.tasks.explainEndedSubtasks(t, c.Submits, children, s.Level)
+		s.retention.explainEndedSubtasks(t, c.Submits, children, s.Level)
 		replaced := s.retention.recordTies(t, c)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
+			s.retention.freeIDOfSubtask(child, s.moment())
 			s.createTask(child, t, t.subtaskToken())
 		}
 		s.cancelReplaced(t, replaced)

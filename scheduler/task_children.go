@@ -149,13 +149,19 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	if r := s.staysConfined(t, c); r.Code != OK {
 		return r
 	}
-	switch there := s.Task(c.ID) != nil; {
+	holder, isChosen := s.Task(c.ID), validID(c.ID, s.Level)
+	if isChosen && s.retention.yieldsID(holder, s.Level) {
+		holder = nil
+	}
+	switch there := holder != nil; {
 	case c.Kind != Run:
 		return refuse(Invalid, "a task can submit cells and calls only")
-	case b.has(c.ID) && !validID(c.ID, s.Level):
+	case b.has(c.ID) && !isChosen:
 		return refuse(Invalid, "the id %s is derived twice", c.ID)
-	case (there || b.has(c.ID)) && validID(c.ID, s.Level):
-		return s.sameWork(c, b)
+	case isChosen && holder.isRemovedFromJob(s.Level):
+		return keptByJob(holder)
+	case (there || b.has(c.ID)) && isChosen:
+		return s.sameWork(c, holder, b)
 	case there: // with a derived ID, the existing task does different work
 		return refuse(Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
 	case s.steps.hasOpenLoop(c.ID):
@@ -182,30 +188,30 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	return r
 }
 
-// sameWork answers a submission whose ID belongs to an existing task or to an earlier
+// sameWork answers a submission whose ID belongs to the task t, or if that is nil, to an earlier
 // submission of the batch. If both describe the same work, the leader has already replaced the
 // body by the existing one, so that the bytes are equal.
-func (s *State) sameWork(c *Submit, b *batch) Result {
+func (s *State) sameWork(c *Submit, t *TaskRecord, b *batch) Result {
 	if s.Level < SameIDSameWork {
 		return Result{Code: Duplicate}
 	}
 	var same bool
-	if t := s.Task(c.ID); t != nil {
+	if t != nil {
 		same = s.deployments.hasWorkOf(t, c)
 	} else {
 		x := b.taken[c.ID]
 		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.deployments.sameKindAndFiles(c, x.Options)
 	}
 	if !same {
-		return s.tasks.refuseUsedID(c.ID, s.Level)
+		return refuseUsedID(c.ID, t, s.Level)
 	}
 	return Result{Code: Duplicate}
 }
 
 // refuseUsedID returns the conflict of a subtask whose ID stands for other work. With the longest ID,
-// each text still fits into MaxCauseBytes.
-func (l taskTable) refuseUsedID(id string, level uint64) Result {
-	switch t := l.find(id); {
+// each text still fits into MaxCauseBytes. t is as for sameWork.
+func refuseUsedID(id string, t *TaskRecord, level uint64) Result {
+	switch {
 	case level < describedConflicts:
 		return refuse(Conflict, "task %s exists with other code or input: use another ID", id)
 	case t == nil:

@@ -14,7 +14,7 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 		return false
 	}
 	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
-	repeats := startsInPeriod(t, c, s.moment()) && s.deployments.hasWorkOf(t, c)
+	repeats := startsInPeriod(t, c, s.moment()) && s.deployments.deployments.hasWorkOf(t, c)
 	return !repeats
 }
 
@@ -65,12 +65,12 @@ func (s *State) heldByOtherHandler(c, sibling *Submit) bool {
 
 // explainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
 // or the ID of a failed or cancelled task.
-func (l taskTable) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit, level uint64) {
+func (r *retentionStore) explainEndedSubtasks(t *TaskRecord, submits, children []*Submit, level uint64) {
 	if level < recordedDrops || len(submits) == len(children) {
 		return
 	}
 	for _, c := range submits {
-		switch x := l.find(c.ID); {
+		switch x := r.holderOf(c.ID, level); {
 		case x == t:
 			t.addCause("dropped: a subtask has the ID of this task, so it does not run")
 		case x != nil && (x.State == Failed || x.State == Cancelled):
@@ -95,7 +95,7 @@ func (s *State) recordDuplicates(t *TaskRecord, submits, children []*Submit) {
 	for _, c := range submits {
 		u := c.Options.unique()
 		sameID := func(child *Submit) bool { return child.ID == c.ID }
-		if u == nil || s.Task(c.ID) != nil || slices.ContainsFunc(children, sameID) {
+		if u == nil || s.retention.holderOf(c.ID, s.Level) != nil || slices.ContainsFunc(children, sameID) {
 			continue
 		}
 		owner, sibling := s.UniqueHolder(u.Key), withUniqueKey(children, u.Key)

@@ -258,7 +258,7 @@ func (l *jobTable) applyFingerprint(t *TaskRecord, level uint64) {
 }
 
 // submitReusing creates a task with the result of an earlier one. The farm need not have its input files.
-func (s *State) submitReusing(c *Submit, earlier *TaskRecord, by string) Result {
+func (s *State) submitReusing(c *Submit, earlier, replaced *TaskRecord, by string) Result {
 	x, o, f := *c, *c.Options, *earlier.Options.Fingerprint
 	if f.From == "" {
 		f.From = earlier.ID
@@ -267,6 +267,7 @@ func (s *State) submitReusing(c *Submit, earlier *TaskRecord, by string) Result 
 	if r := s.submitAllowed(&x, nil, nil); r.Code != OK {
 		return r
 	}
+	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(&x, nil, by)
 	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), s.Clock)
 	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call

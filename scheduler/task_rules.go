@@ -27,7 +27,7 @@ func (s *State) submitAdds(c *Submit) bool {
 	if c.Kind == Commit && !commitGrows(c.Body, s.Level) {
 		return false
 	}
-	return s.Task(c.ID) == nil && s.namespaces.grows(c)
+	return !s.retention.isRepetition(c, s.Level) && s.namespaces.grows(c)
 }
 
 func (s *State) submitWaits(c *Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
@@ -37,7 +37,7 @@ func (s *State) submitInPause(c *Submit) pauseRule {
 	switch {
 	case c.Kind == Drop:
 		return removesInPause
-	case s.Task(c.ID) != nil:
+	case s.retention.isRepetition(c, s.Level):
 		return acceptedInPause
 	}
 	return refusedInPause

@@ -7,9 +7,13 @@ func (s *State) submit(c *Submit, by string) Result {
 	if c.Kind == Commit && s.tasks.continues(c, by, s.Level) {
 		return s.continueReservation(s.tasks.byID[c.ID], c.Body)
 	}
-	if t := s.Task(c.ID); t != nil {
+	existing, replaced := s.retention.findForClient(c, s.Level)
+	if t := existing; t != nil {
 		if c.Step != "" && t.isOfOtherStep(c.Step) {
 			return takenByStep(t)
+		}
+		if t.isRemovedFromJob(s.Level) && c.Job != t.Job {
+			return keptByJob(t)
 		}
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
@@ -33,7 +37,7 @@ func (s *State) submit(c *Submit, by string) Result {
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
 		c = c.withWholeFingerprint(s.jobs.open[c.Job], by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil {
-			return s.submitReusing(c, earlier, by)
+			return s.submitReusing(c, earlier, replaced, by)
 		}
 	}
 	if r := s.submitAllowed(c, nil, nil); r.Code != OK {
@@ -44,6 +48,7 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
+	s.retention.freeID(replaced, s.moment())
 	t := s.createTask(c, nil, by)
 	s.jobs.applyFingerprint(t, s.Level)
 	return Result{Code: OK, Order: t.Order}

@@ -92,7 +92,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "twice", what: "a repeated request runs again after the first one ended", promise: "exactly once", scenario: "nodes",
-		edits: []edit{{"scheduler/task_submit.go", "	if t := s.Task(c.ID); t != nil {", "	if t := s.tasks.byID[c.ID]; t != nil {"}},
+		edits: []edit{{"scheduler/task_submit.go", "	if t := existing; t != nil {", "	if t := existing; t != nil && !t.State.Final() {"}},
 	},
 	{
 		name: "unique", what: "a lost worker releases the unique key of its task", promise: "unique key", scenario: "queues",

@@ -15,6 +15,7 @@ import (
 	"farm/internal/command/shell"
 	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/scheduler"
@@ -130,10 +131,15 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 // same message can have different encodings.
 func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 	for _, c := range submits {
-		if t := s.Task(c.ID); t != nil && OtherTask(t, c) == "" {
+		if t := s.Task(c.ID); mayAnswer(t, s.Level) && OtherTask(t, c) == "" {
 			c.Body = t.ReadBody()
 		}
 	}
+}
+
+// mayAnswer reports whether a task, which can be nil, keeps a submission with its ID from being new work.
+func mayAnswer(t *scheduler.TaskRecord, level uint64) bool {
+	return t != nil && (t.Handling() != scheduler.Dismissed || !feature.FreedIDs.In(level))
 }
 
 // keepBody replaces the body in a command by the body of the existing schedule, if both
