@@ -403,6 +403,9 @@ const (
 	// freedIDs is the level from which a new task can take the ID of a removed task that its job keeps.
 	// See job_removedid.go.
 	freedIDs = 11
+	// singleAnswers is the level from which the error that a request returns uses no retry that a step
+	// has lent to it. See retriesAfter.
+	singleAnswers = 11
 )
 
 // RaiseLevel raises the feature level.

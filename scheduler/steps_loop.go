@@ -210,7 +210,7 @@ func (x *stepRecord) lendRetries(t *TaskRecord, level uint64) {
 	if level < lentRetries || t.Retries > 0 || x.task.Retries == 0 {
 		return
 	}
-	t.Retries = x.task.Retries
+	t.borrowRetries(x.task.Retries, level)
 	if from := x.task.Options; t.Options.BackoffMax == 0 {
 		t.Options.Backoff, t.Options.BackoffMax = from.Backoff, from.BackoffMax
 	}

@@ -126,7 +126,7 @@ func (s *State) reviseMessage(x *stepRecord, t *TaskRecord) {
 	if t.Namespace != "" {
 		t.Timeout = max(from.Timeout, t.Timeout)
 		x.lendRetries(t, s.Level)
-		t.Retries = max(from.Retries, t.Retries)
+		t.borrowRetries(from.Retries, s.Level)
 		o.Requires = t.resumedRequirements(from.Options.Requires, s.Level)
 	}
 	hasCodeOfStep := o.hasProgram() && (o.sentFrom == "" || s.DeploymentOf(o.sentFrom) == nil)

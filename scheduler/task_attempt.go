@@ -160,8 +160,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.returnElsewhere(t, c.Cause)
 	default:
 		t.Failures++
-		t.addFailure(decodeFailure(c.Cause), c.Cause)
-		hasRetry := t.Failures <= t.Retries && s.steps.stretchOf(t) == nil // a stretch repeats as a whole
+		f := decodeFailure(c.Cause)
+		t.addFailure(f, c.Cause)
+		hasRetry := t.Failures <= t.retriesAfter(f.kind) && s.steps.stretchOf(t) == nil // a stretch repeats as a whole
 		if c.Status == Failure && hasRetry && !t.Cancelling {
 			t.inputsDone = 0
 			t.keepOutcome(c.Outcome, s.Level)

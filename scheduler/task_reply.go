@@ -51,6 +51,31 @@ func (t *TaskRecord) needsRepair() bool {
 	return t.State == Failed && !isGivenUp && t.failure().kind != source.Returned
 }
 
+// borrowRetries raises the retries of a task to those of its step.
+func (t *TaskRecord) borrowRetries(retries uint32, level uint64) {
+	if retries <= t.Retries {
+		return
+	}
+	if level >= singleAnswers && t.Source() == source.Request {
+		t.Options.tie.lent += retries - t.Retries
+	}
+	t.Retries = retries
+}
+
+// retriesAfter returns the number of retries that apply to a kind of failure.
+//
+// The retries of a step are meant for crashes, but the error that a request returns is an answer, such
+// as "the card was declined". Only its sender knows whether asking again is safe. So in a loop with four
+// retries, a request that panics has five attempts, and a declined one has one, unless the sender has
+// asked for more. Retries that were lent below the level singleAnswers count as the sender's, because
+// no record tells them apart.
+func (t *TaskRecord) retriesAfter(kind source.Failure) uint32 {
+	if kind == source.Returned {
+		return t.Retries - t.tie().lent
+	}
+	return t.Retries
+}
+
 // cancelFinished answers the cancellation of a finished task. An operator must not believe that it has ended the wait of a sender.
 func (s *State) cancelFinished(id string) Result {
 	awaitsRepair := func(t *TaskRecord) bool { return t.Source() == source.Reply && !s.tasks.hasOutcomeFor(t) }

@@ -34,17 +34,26 @@ type tie struct {
 	sender  string // of a request: the namespace of its reply
 	replied bool   // of a request: it has ended, and its reply has that outcome
 	ended   bool   // of a named timer or a reply: its object has cancelled it
+	lent    uint32 // of a request: the number of its Retries that come from a step, see retriesAfter
 }
 
 func (x *tie) append(b []byte) []byte {
 	for _, text := range []string{x.timer, x.request, x.reply, x.sender} {
 		b = wire.AppendString(b, text)
 	}
-	return wire.AppendBool(wire.AppendBool(b, x.replied), x.ended)
+	b = wire.AppendBool(wire.AppendBool(b, x.replied), x.ended)
+	if x.lent > 0 {
+		b = wire.AppendUint(b, uint64(x.lent))
+	}
+	return b
 }
 
 func readTie(r *wire.Reader) *tie {
-	return &tie{timer: r.String(), request: r.String(), reply: r.String(), sender: r.String(), replied: r.Bool(), ended: r.Bool()}
+	x := &tie{timer: r.String(), request: r.String(), reply: r.String(), sender: r.String(), replied: r.Bool(), ended: r.Bool()}
+	if len(r.Rest()) > 0 {
+		x.lent = uint32(r.Uint())
+	}
+	return x
 }
 
 var noTie tie // never changed
