@@ -406,6 +406,9 @@ const (
 	// singleAnswers is the level from which the error that a request returns uses no retry that a step
 	// has lent to it. See retriesAfter.
 	singleAnswers = 11
+	// unrepeatedCells is the level from which an interrupted step does not repeat a cell with the loss
+	// limit 1 that may have begun. See removeInterruptedCell.
+	unrepeatedCells = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -93,12 +93,16 @@ func (x *stepRecord) isVacant(position int, tasks taskTable) bool {
 
 // removeInterruptedCell frees the ID of a cell that the step's own client has cancelled, so that a
 // script gets past its setup after Ctrl-C. A cell with a checkpoint waits for a resumption, which keeps it.
+// So does a cell that must not run twice, because only the user can find out what it has done.
 func (s *State) removeInterruptedCell(x *stepRecord, position int) {
 	if !x.interrupted {
 		return
 	}
 	t := s.Task(x.cellID(0, position))
 	if t == nil || t.State != Cancelled || s.HasCheckpoint(t.ID) {
+		return
+	}
+	if s.Level >= unrepeatedCells && t.mustNotRepeat() {
 		return
 	}
 	if removal := (&RemoveTask{ID: t.ID}); s.permitsWork(s.access.actor, removal).Code == OK {

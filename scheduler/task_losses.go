@@ -34,6 +34,9 @@ func (t *TaskRecord) lossLimit() uint32 {
 	return uint32(t.Options.FailAfterLosses)
 }
 
+// mustNotRepeat reports whether the task has the loss limit 1, and a worker may have begun it.
+func (t *TaskRecord) mustNotRepeat() bool { return t.lossLimit() == 1 && t.Attempt > 0 }
+
 // toleratesLosses reports whether the task has a loss limit above the default.
 func (t *TaskRecord) toleratesLosses() bool { return t.lossLimit() > defaultLossLimit }
 

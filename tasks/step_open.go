@@ -230,7 +230,11 @@ func (s *step) tellOfInterruption(ctx context.Context) {
 	if !s.isRecorded || !s.mayExist {
 		return
 	}
-	if known, _ := s.c.conn.SeemsToHave(ctx, feature.RestartedScripts); known {
+	needed := feature.RestartedScripts
+	if s.task.FailAfterLosses == 1 { // earlier levels would also repeat the cells that have begun
+		needed = feature.UnrepeatedParts
+	}
+	if known, _ := s.c.conn.SeemsToHave(ctx, needed); known {
 		_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled cells
 	}
 }
