@@ -80,6 +80,5 @@ func (r *retentionStore) freeIDOfSubtask(c *Submit, at moment) {
 // keptByJob refuses other work with the ID of a removed task that cannot be replaced. No list shows
 // that task, so nobody would notice that the work has not run.
 func keptByJob(t *TaskRecord) Result {
-	const text = `job %s needs its removed task %s: use another ID, or first "farm job remove %[1]s"`
-	return refuse(Conflict, text, t.Job, t.ID)
+	return refuse(Conflict, "job %s still needs its removed task %s: use another ID", t.Job, t.ID)
 }

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -220,6 +221,35 @@ func TestInterruptedStepRunsItsCancelledCellsAgain(t *testing.T) {
 
 	cancel() // by an operator
 	s.wantState("a-2", Cancelled)
+}
+
+func TestInterruptedCellThatRunsAtMostOnce(t *testing.T) {
+	for level, isRepeated := range map[uint64]bool{unrepeatedCells - 1: true, unrepeatedCells: false} {
+		s := newSceneOfLevel(t, level)
+		s.do(&SetQueue{Name: "later", Paused: new(true)})
+		s.do(&OpenStep{ID: "a", Group: trio})
+		for position, o := range []TaskOptions{{FailAfterLosses: 1}, {FailAfterLosses: 1, Queue: "later"}, {FailAfterLosses: 2}} {
+			s.do(&Submit{ID: fmt.Sprint("a-", position), Namespace: trio[position], Kind: Run, Step: "a", Options: &o})
+		}
+		s.do(&ChangeStep{ID: "a", Change: InterruptStep})
+		for _, id := range []string{"a-0", "a-1", "a-2"} {
+			s.do(&Cancel{ID: id})
+		}
+		s.end("a-0", Stopped)
+		s.end("a-2", Stopped)
+		for range 2 {
+			s.reload()
+			s.do(&OpenStep{ID: "a", Group: trio})
+			if isGone := s.state.Task("a-0") == nil; isGone != isRepeated {
+				t.Errorf("at level %d, the cell that has begun runs again: %v, want %v", level, isGone, isRepeated)
+			}
+		}
+		s.cell("a", 1) // no worker has got it
+		s.cell("a", 2) // it may run twice
+		if !isRepeated {
+			s.do(&Retry{ID: "a-0"})
+		}
+	}
 }
 
 // failedLoop returns a scene in which the second and last round of a loop has failed only in c1.

@@ -1,0 +1,237 @@
+package scheduler
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func rowTask(job, body string) *Submit {
+	return &Submit{ID: "row", Job: job, Kind: Run, Body: []byte(body)}
+}
+
+// submitFrom lets a running task succeed with subtasks.
+func (s *scene) submitFrom(parent string, children ...*Submit) {
+	s.t.Helper()
+	x := s.wantState(parent, Running)
+	s.do(&Complete{Task: parent, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: Success, InputsDone: 1, Submits: children})
+}
+
+// mapOne runs a job whose only input submits subtasks.
+func (s *scene) mapOne(job string, children ...*Submit) {
+	s.t.Helper()
+	s.do(&OpenJob{ID: job})
+	s.do(&Submit{ID: job + ".0", Job: job, Kind: Run, Inputs: 1})
+	s.do(&SealJob{ID: job, Total: 1})
+	s.submitFrom(job+".0", children...)
+}
+
+// newRemovedRow returns a scene with the ended job "first". Its subtask "row" has failed, and was
+// removed at level 10.
+func newRemovedRow(t *testing.T, level uint64) *scene {
+	s := newScene(t, 4)
+	s.do(&RaiseLevel{keptFailures})
+	s.mapOne("first", rowTask("first", "old"))
+	s.end("row", Permanent)
+	s.do(&RemoveTask{ID: "row"})
+	s.state.Step(&RaiseLevel{level})
+	s.reload()
+	return s
+}
+
+func retryOfRow(job string) *Replace {
+	return &Replace{Job: job, Round: 1, Task: "row", Last: true, Items: []Replacement{{ID: "row/r1"}}}
+}
+
+// wantTask checks the state, the job and the body of a task after a restart.
+func (s *scene) wantTask(id, want string) {
+	s.t.Helper()
+	s.reload()
+	got := "nothing"
+	if x := s.state.Task(id); x != nil {
+		got = fmt.Sprintf("%s in %q with %s", x.State, x.Job, x.ReadBody())
+	}
+	if got != want {
+		s.t.Fatalf("level %d: task %s is %s, want %s", s.state.Level, id, got, want)
+	}
+	if err := s.state.CheckRecords(func() error { return nil }); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *scene) wantCounts(job, want string) {
+	s.t.Helper()
+	j := s.state.Job(job)
+	if got := fmt.Sprintf("%d tasks, %d succeeded, %d failed", j.Total, j.Succeeded, j.Failed); got != want {
+		s.t.Errorf("job %s has %s, want %s", job, got, want)
+	}
+}
+
+func TestNewTaskTakesTheIDOfARemovedOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		job    string
+		submit func(*scene, *Submit)
+	}{
+		"a client": {"", func(s *scene, c *Submit) { s.state.Step(c) }},
+		"a client in another job": {"second", func(s *scene, c *Submit) {
+			s.do(&OpenJob{ID: "second"})
+			c.Inputs = 1
+			s.state.Step(c)
+			s.state.Step(&SealJob{ID: "second", Total: 1})
+		}},
+		"a subtask":                {"", func(s *scene, c *Submit) { s.mapOne("second", c) }},
+		"a subtask in another job": {"second", func(s *scene, c *Submit) { s.mapOne("second", c) }},
+		"two equal subtasks":       {"second", func(s *scene, c *Submit) { s.mapOne("second", c, new(*c)) }},
+	} {
+		for _, body := range []string{"old", "new"} {
+			t.Run(name+" with the "+body+" body", func(t *testing.T) {
+				s := newRemovedRow(t, freedIDs-1)
+				c.submit(s, rowTask(c.job, body))
+				s.wantTask("row", `failed in "first" with old`)
+
+				s = newRemovedRow(t, freedIDs)
+				c.submit(s, rowTask(c.job, body))
+				s.wantTask("row", fmt.Sprintf("running in %q with %s", c.job, body))
+				if parent := s.state.Task("second.0"); parent != nil && len(parent.Causes) > 0 {
+					t.Errorf("the parent has the causes %q", parent.Causes)
+				}
+				s.end("row", Permanent)
+				s.wantParked(1)
+				s.wait(2 * Retention)
+				s.wantTask("row", "nothing")
+				s.wantParked(0)
+			})
+		}
+	}
+}
+
+func TestOpenJobTakesTheIDOfItsRemovedTaskAgain(t *testing.T) {
+	for _, bySubtask := range []bool{false, true} {
+		s := newScene(t, 4)
+		s.do(&RaiseLevel{freedIDs})
+		s.do(&OpenJob{ID: "j"})
+		s.do(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 1})
+		s.do(rowTask("j", "old"))
+		s.end("row", Permanent)
+		s.refused(rowTask("j", "old"), Duplicate, "") // it is not removed yet
+		s.do(&RemoveTask{ID: "row"})
+		if bySubtask {
+			s.do(&SealJob{ID: "j", Total: 2})
+			s.submitFrom("j.0", rowTask("j", "new"))
+		} else {
+			s.do(rowTask("j", "new"))
+			s.submitFrom("j.0")
+		}
+		s.wantTask("row", `running in "j" with new`)
+		s.end("row", Success)
+		s.wantCounts("j", "3 tasks, 2 succeeded, 1 failed")
+	}
+}
+
+func TestFirstJobLeavesTheNewTaskAlone(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.mapOne("second", rowTask("second", "new"))
+	s.end("row", Success)
+	s.wantCounts("second", "2 tasks, 2 succeeded, 0 failed")
+
+	if lost := s.state.Unfinished("first", 0, 9); len(lost) != 1 || s.state.TaskToRetry(lost[0]) != nil {
+		t.Errorf("the retry of the first job finds %+v, and must know that this task is gone", lost)
+	}
+	s.refused(retryOfRow("first"), Duplicate, "")
+	s.wantTask("row/r1", "nothing")
+	s.wantCounts("first", "2 tasks, 1 succeeded, 1 failed")
+
+	s.do(&RemoveJob{ID: "first"})
+	s.wantTask("row", `succeeded in "second" with new`)
+	s.do(&RemoveJob{ID: "second"})
+	s.wantTask("row", "nothing")
+}
+
+func TestRemovedTaskStaysUntilANewOneExists(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.refused(rowTask("unknown", "new"), NotFound, "no open job")
+	s.refused(rowTask("first", "old"), Duplicate, "") // the script of the first job starts again
+	s.mapOne("second", rowTask("second", "new"), &Submit{ID: "no name", Kind: Run})
+	s.wantState("second.0", Failed)
+	s.mapOne("third", rowTask("third", "new"), rowTask("third", "other"))
+	if cause := s.wantState("third.0", Failed).newestCause(); !strings.Contains(cause, "a second time") {
+		t.Errorf("two different subtasks with one ID fail with %q", cause)
+	}
+	s.wantTask("row", `failed in "first" with old`)
+
+	s.do(retryOfRow("first"))
+	s.end("row/r1", Success)
+	s.wantCounts("first", "2 tasks, 2 succeeded, 0 failed")
+}
+
+func TestRetryTakesTheIDOfARemovedReplacement(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.do(retryOfRow("first"))
+	s.end("row/r1", Permanent)
+	s.mapOne("second", rowTask("second", "new"))
+	s.end("row", Permanent)
+	s.refused(retryOfRow("second"), Conflict, "farm task remove --force row/r1")
+	s.do(&PurgeTask{ID: "row/r1"})
+
+	first := retryOfRow("second")
+	first.Last = false
+	s.do(first)
+	s.wantTask("row/r1", `running in "second" with `)
+	s.end("row/r1", Permanent)
+	s.do(&RemoveTask{ID: "row/r1"})
+	s.do(retryOfRow("second")) // a repeated command creates no second task
+	s.wantCounts("second", "2 tasks, 1 succeeded, 1 failed")
+}
+
+func TestRemovedBatchOrResultKeepsItsID(t *testing.T) {
+	for name, c := range map[string]struct {
+		id        string
+		done      uint64
+		isRetried bool
+	}{
+		"a batch":                     {id: "j.0"},
+		"a task with results":         {id: "own", done: 1},
+		"a retried task with results": {id: "own", done: 1, isRetried: true},
+	} {
+		for level, parent := range map[uint64]TaskState{freedIDs - 1: Succeeded, freedIDs: Failed} {
+			t.Run(fmt.Sprint(name, " at level ", level), func(t *testing.T) {
+				s := newScene(t, 4)
+				s.do(&RaiseLevel{level})
+				s.do(&OpenJob{ID: "j"})
+				s.do(&Submit{ID: c.id, Job: "j", Kind: Run, Inputs: 2})
+				s.do(&SealJob{ID: "j", Total: 1})
+				s.do(&Complete{Task: c.id, Attempt: 1, Worker: "w", Incarnation: 1, Status: Permanent, InputsDone: c.done})
+				if c.isRetried {
+					s.do(&Replace{Job: "j", Round: 1, Task: c.id, Last: true, Items: []Replacement{{ID: c.id + "/1/r1"}}})
+				}
+				s.do(&RemoveTask{ID: c.id})
+
+				s.mapOne("second", &Submit{ID: c.id, Job: "second", Kind: Run})
+				s.wantState("second.0", parent)
+				s.refused(&Submit{ID: c.id, Job: "j", Kind: Run, Inputs: 2}, Duplicate, "")
+				if level >= freedIDs {
+					s.refused(&Submit{ID: c.id, Kind: Run}, Conflict, "job j still needs its removed task")
+				}
+				s.wantTask(c.id, `failed in "j" with `)
+			})
+		}
+	}
+}
+
+func TestPausedFarmTakesNoRemovedID(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	if got := s.state.submitInPause(rowTask("", "old")); got != refusedInPause {
+		t.Errorf("a paused farm treats the new task as %v", got)
+	}
+	if !s.state.submitAdds(rowTask("", "old")) {
+		t.Error("a farm with full disks takes the new task for a repetition")
+	}
+}
+
+func TestStepTakesTheIDOfARemovedTask(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.refused(&OpenStep{ID: "row", Group: trio, Rounds: 1, Task: &Submit{Kind: Run}}, Conflict, "use another ID for the loop")
+	s.do(&OpenStep{ID: "row", Group: trio[:1], Watched: true})
+	s.do(&Submit{ID: "row", Namespace: trio[0], Kind: Run, Body: []byte("new"), Step: "row"})
+	s.wantTask("row", `running in "" with new`)
+}
