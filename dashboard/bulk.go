@@ -37,7 +37,7 @@ var bulkVerbs = []bulkVerb{
 		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Cancelled}, sparesCautions: true, apply: (*tasks.Client).RetryAll},
 	{Label: "Cancel", Past: "cancelled", Effect: "You can retry them later.",
 		states: []tasks.State{tasks.Queued, tasks.Running}, apply: (*tasks.Client).CancelAll},
-	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good, and their IDs no longer prevent duplicates. Only a job keeps its own.",
+	{Label: "Remove", Past: "removed", Effect: "Their inputs and output are lost for good, and their IDs no longer prevent duplicates. Only a job keeps its own, for a retry.",
 		states: []tasks.State{tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}, apply: (*tasks.Client).DropAll},
 }
 

@@ -51,8 +51,12 @@ func (c *Client) remarkOnKeptFailures(ctx context.Context) {
 	if !remark.Wanted(ctx) {
 		return
 	}
+	idsOfRemoved := "it also keeps their IDs"
+	if frees, err := c.conn.Has(ctx, feature.FreedIDs); frees && err == nil {
+		idsOfRemoved = "a new task with the same ID replaces one that is no batch or fold"
+	}
 	if keeps, err := c.conn.Has(ctx, feature.KeptFailures); keeps && err == nil {
-		remark.Tell(ctx, "a job keeps the inputs, results and IDs of its removed failures until they expire or the job is removed")
+		remark.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+idsOfRemoved)
 	}
 }
 

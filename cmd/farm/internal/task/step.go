@@ -163,6 +163,9 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	}
 	if err != nil {
 		out.reportIncomplete(report, group, t.ID != "")
+		if t.FailAfterLosses == 1 {
+			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
+		}
 	}
 	switch {
 	case len(out.failed) > 0:

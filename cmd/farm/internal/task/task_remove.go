@@ -23,7 +23,8 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
 			"the tasks that have no --keep. The ID of a loop ends it for good. " +
 			"With --force, the ID of its failed message lets it continue without that message. " +
-			"A job keeps the inputs, results and IDs of its failed and cancelled tasks until \"farm job remove\". A selection counts its tasks by source.",
+			"A job keeps the inputs and results of its failed and cancelled tasks until \"farm job remove\". " +
+			"A new task with the same ID replaces such a task, unless that is a batch or fold. A selection counts its tasks by source.",
 		flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove succeeded tasks, with their results and the protection of their IDs", Destination: &force}},
 		changeSelected: func(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
 			switch {

@@ -86,6 +86,56 @@ farm job wait "joined$ROUND" # exits 0 1
 farm job results "joined$ROUND" # exits 0 1
 farm submit -c 'import ("fmt"; "strings"); for range 3000 { fmt.Println(strings.Repeat("x", 999)) }' >/dev/null # exits 0 1
 
+## removed-subtask
+#: since 0.9
+cat >rows.go <<'GO'
+import ("farm"; "fmt")
+
+// Import inserts the row 3 into a table. Its ID keeps a second map from inserting the row twice.
+func Import(table string) string {
+	farm.Submit(farm.Task{ID: table + "-row", InJob: true, Namespace: table, Source: fmt.Sprintf("Insert(%d)", 3)})
+	return table
+}
+GO
+# import TABLE JOB runs a map, and prints the state of its job.
+import() {
+	echo "\"$1\"" | farm map --detach --id "$2" --call Import rows.go >/dev/null
+	farm job wait "$2"
+	farm job show -o '{{.state}}' "$2"
+}
+# mend TABLE lets the row fail, and then removes the cause and the task.
+mend() {
+	farm exec "$1" 'var (rows = []int{1, 2}; locked = true); func Insert(n int) { if locked { panic("locked") }; rows = append(rows, n) }'
+	import "$1" "$1-first"
+	farm set "$1" locked false && farm task remove "$1-row"
+}
+mend "mapped$ROUND"
+import "mapped$ROUND" "second$ROUND"
+farm get "mapped$ROUND" rows
+mend "retried$ROUND"
+farm job retry "retried$ROUND-first" >/dev/null && farm job wait "retried$ROUND-first"; farm get "retried$ROUND" rows
+
+## interrupted-step
+#: since 0.9
+#: farm --slots 2
+# interrupt NAME FLAGS... ends a step with Ctrl-C while its parts run, and then repeats its command.
+interrupt() {
+	local step=(farm exec --id "$1" "${@:2}" "$1-{0..1}" 'if slow { time.Sleep(time.Hour) }; n++')
+	farm exec "$1-{0..1}" 'import "time"; slow, n := true, 0; _ = time.Hour'
+	set -m
+	"${step[@]}" &
+	set +m
+	eventually runs "$1-0" && eventually runs "$1-1"
+	kill -INT $!
+	wait $!
+	farm exec "$1-{0..1}" 'slow = false'
+	"${step[@]}"
+	echo "exit $?, n = $(farm get "$1-0" n)"
+}
+runs() { [ "$(farm task show -o '{{.state}}' "$1")" = running ]; }
+interrupt "plain$ROUND"
+interrupt "once$ROUND" --fail-after-losses 1
+
 ## folds
 cat >f.go <<'GO'
 func Name(n int) string { return "n" }

@@ -144,3 +144,40 @@ farm exec till1 'Coins[0] *= 2; sales'
 farm submit --ns till1 --call Till.Take --json-input 1 ./m
 farm gather 'till*' Coins
 farm get till1 seen || echo "no variable"
+
+## requests-of-a-loop
+#: since 0.9
+module m <<'GO'
+package m
+
+import (
+	"farm"
+	"fmt"
+)
+
+type Trader struct{ Answer string }
+
+func (t *Trader) Bid(how string) { farm.To("t-shop").Reply((*Trader).Learn).Send((*Trader).Sell, how) }
+
+func (t *Trader) Insist(how string) {
+	farm.To("t-shop").With(farm.Task{Retries: 1}).Reply((*Trader).Learn).Send((*Trader).Sell, how)
+}
+
+func (t *Trader) Sell(how string) (int, error) {
+	if how == "crash" && farm.Attempt() == 1 {
+		panic("the till is stuck")
+	}
+	return 0, fmt.Errorf("sold out in attempt %d", farm.Attempt())
+}
+
+func (t *Trader) Learn(r farm.Reply[int]) { t.Answer = r.Err.Error() }
+GO
+farm deploy --ns 't-*=Trader' ./m >/dev/null
+# trade BUYER METHOD HOW prints the answer that a buyer gets in a loop with retries.
+trade() {
+	farm call --rounds 1 --retries 4 --backoff 10ms "t-$1$ROUND" "$2" "$3" >/dev/null &&
+		farm get "t-$1$ROUND" Answer || echo "the loop has failed"
+}
+trade declined Bid decline
+trade insisting Insist decline
+trade crashed Bid crash
