@@ -16,14 +16,14 @@ func (r *retentionStore) yieldsID(t *TaskRecord, level uint64) bool {
 	if !t.isRemovedFromJob(level) || t.FoldOf != "" || t.stallsLoop() {
 		return false
 	}
-	if _, isBatch := firstInputOf(t.ID, t.Job); isBatch && t.Parent == "" {
+	if _, isBatch := firstInputOf(t.ID, t.Job); isBatch {
 		return false
 	}
 	u, awaitsRetry := r.unfinished.get(t.Job, t)
 	if !awaitsRetry { // no record tells any more whether a client's task has results for some inputs
 		return t.Parent != ""
 	}
-	return !u.Part && !u.Owed
+	return !u.hasResults()
 }
 
 // isRemovedFromJob reports whether the rules of this file apply to a task, which can be nil.

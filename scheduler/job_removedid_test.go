@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -234,4 +235,55 @@ func TestStepTakesTheIDOfARemovedTask(t *testing.T) {
 	s.do(&OpenStep{ID: "row", Group: trio[:1], Watched: true})
 	s.do(&Submit{ID: "row", Namespace: trio[0], Kind: Run, Body: []byte("new"), Step: "row"})
 	s.wantTask("row", `running in "" with new`)
+}
+
+// The replacement has run the work, or is parked.
+func TestReplacedTaskKeepsItsIDUntilItIsRemoved(t *testing.T) {
+	s := newScene(t, 4)
+	s.do(&RaiseLevel{freedIDs})
+	s.mapOne("first", rowTask("first", "old"))
+	s.end("row", Permanent)
+	s.do(retryOfRow("first"))
+	s.mapOne("second", rowTask("second", "old"))
+	s.wantState("second.0", Succeeded)
+	s.wantTask("row", `failed in "first" with old`)
+}
+
+func TestRemovedIDDoesNotHideAHeldUniqueKey(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.do(&Submit{ID: "holder", Kind: Run, Options: &TaskOptions{Unique: keyModes["running"]}})
+	row := rowTask("", "new")
+	row.Options = &TaskOptions{Unique: keyModes["running"]}
+	s.mapOne("second", row)
+	s.wantTask("row", `failed in "first" with old`)
+	if got := s.state.Task("second.0").Options.duplicates; got == nil || !slices.Equal(*got, []string{"row", "holder"}) {
+		t.Errorf("the parent records the duplicates %v", got)
+	}
+}
+
+func TestRemovedFoldKeepsItsID(t *testing.T) {
+	s := newScene(t, 4)
+	s.do(&RaiseLevel{freedIDs})
+	s.do(&OpenJob{ID: "j", Fold: "sum"})
+	s.do(&Submit{ID: "own", Job: "j", Kind: Run, Inputs: 1})
+	s.submitFrom("own")
+	s.end("own/fold", Permanent)
+	s.do(&RemoveTask{ID: "own/fold"})
+	s.refused(&Submit{ID: "own/fold", Kind: Run}, Conflict, "still needs")
+}
+
+// Only a retry of that message lets the loop continue.
+func TestRemovedMessageOfAFailedLoopKeepsItsID(t *testing.T) {
+	s := newSceneOfLevel(t, freedIDs)
+	s.do(&OpenJob{ID: "j"})
+	s.do(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 1})
+	s.do(loopOf(1, false))
+	c := s.logReport(s.state.Head("c0").ID)
+	c.Submits = []*Submit{{ID: "row", Job: "j", Namespace: "c1", Kind: Run}}
+	s.do(c)
+	s.do(s.logReport(s.state.Head("c1").ID))
+	s.do(s.logReport(s.state.Head("c2").ID))
+	s.end("row", Permanent)
+	s.do(&ChangeStep{ID: "row", Change: SkipMessage})
+	s.refused(rowTask("", "new"), Conflict, "still needs")
 }

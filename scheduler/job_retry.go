@@ -110,6 +110,8 @@ type Unfinished struct {
 	Part  bool // it failed, but some of its inputs have results
 }
 
+func (u Unfinished) hasResults() bool { return u.Part || u.Owed }
+
 // unfinishedTasks has a record e/<job>/<order> for each Unfinished.
 type unfinishedTasks struct{ rec Records }
 
@@ -204,7 +206,7 @@ func (l unfinishedTasks) retryAloneAllowed(j *Job, t *TaskRecord) Result {
 	if !there {
 		return refuse(Conflict, "other tasks replaced task %s when its job %s was retried", t.ID, j.ID)
 	}
-	if u.Part || u.Owed {
+	if u.hasResults() {
 		return refuse(Conflict, `task %s has results for some of its inputs: use "farm job retry %s"`, t.ID, j.ID)
 	}
 	return Result{Code: OK}
