@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -165,7 +166,30 @@ func (h *history) addToJob() bool {
 	}
 	c := cell(h.taskID(), oneOf(h, "namespace", "", "n2"))
 	c.Job, c.Inputs = "p", 1
-	return h.request(h.with(c, taskOptions, timeOptions, relationOptions))
+	isAdded := h.request(h.with(c, taskOptions, timeOptions, relationOptions))
+	if isAdded && h.uses("ID of a removed task", 2) {
+		h.submitAfterRemoval(c.ID)
+	}
+	return isAdded
+}
+
+// submitAfterRemoval ends and removes a task of the job p. A client or a subtask can then use its ID.
+func (h *history) submitAfterRemoval(id string) {
+	h.request(&Cancel{ID: id})
+	h.reportAll()
+	if h.request(&RemoveTask{ID: id}) && h.roll("at once", 2) == 0 {
+		c := cell(id, "")
+		if h.roll("in the job", 2) == 0 {
+			c.Job, c.Inputs = "p", 1
+		}
+		h.request(c)
+	}
+}
+
+// pickRemovedID returns the ID of a removed task that its job keeps, or "". No code can choose a derived ID.
+func (h *history) pickRemovedID() string {
+	isOther := func(t *TaskRecord) bool { return t.Handling() != Dismissed || strings.Contains(t.ID, "/") }
+	return h.pick("removed", idsOf(slices.DeleteFunc(h.finished(), isOther)))
 }
 
 // retryJob sends the commands that the leader derives from a retry. The job can be nil.

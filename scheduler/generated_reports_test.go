@@ -331,7 +331,7 @@ func (a *attempt) setTimer() {
 func (a *attempt) submitSubtask() {
 	id := a.nextID()
 	if a.uses("subtask with an ID", 3) {
-		id = a.taskID()
+		id = cmp.Or(a.pickRemovedID(), a.taskID())
 	}
 	c := a.code(id, a.namespaceOrNone())
 	if c.Options.Work != "" && !a.statesKind() && a.s.DeploymentOf(c.Namespace) == nil {

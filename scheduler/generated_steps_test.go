@@ -85,6 +85,10 @@ func (h *history) runStep() bool {
 	}
 	if h.uses("interrupted step", 6) && h.request(&ChangeStep{ID: id, Change: InterruptStep}) {
 		h.request(&Cancel{ID: id + "-0"})
+		if h.uses("repetition after Ctrl-C", 1) {
+			h.reportAll()
+			h.request(&OpenStep{ID: id, Group: c.Group})
+		}
 	}
 	if h.uses("sealed step", 3) {
 		h.request(&ChangeStep{ID: id, Change: SealStep})
@@ -106,6 +110,9 @@ func (h *history) submitCell(step *OpenStep, namespace string) {
 	}
 	c := h.with(h.code(x.CellIDs[position], namespace), timeOptions, relationOptions)
 	c.Step = step.ID
+	if h.uses("part that runs once", 3) {
+		c.Options.FailAfterLosses = 1
+	}
 	isMessage := func(id string) bool { return strings.Contains(id, "/") }
 	if slices.ContainsFunc(c.Options.After, isMessage) { // farm does not detect that the two can wait for each other
 		c.Options.After, c.Options.AfterWhen = nil, 0
