@@ -26,6 +26,23 @@ var worksOfLevel11 = []changedWork{
 		what: "the sum of a loop with --store-every", begin: beginStretchedSum, finish: finishStretchedSum,
 		before: "15", across: "15", after: "15",
 	},
+	{
+		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
+		before: "0", across: "1", after: "1",
+	},
+	{
+		what: "the answer to a request of a loop", begin: beginDeclinedRequest, finish: finishDeclinedRequest,
+		before: `"attempt 3"`, across: `"attempt 3"`, after: `"attempt 1"`,
+	},
+	{
+		what:  "a part that runs at most once, with the old command",
+		begin: onceStep{ofRelease: true}.begin, finish: onceStep{ofRelease: true}.finish,
+		before: "1 runs, fails: false", across: "0 runs, fails: true", after: "0 runs, fails: true",
+	},
+	{
+		what: "a part that runs at most once", begin: onceStep{}.begin, finish: onceStep{}.finish,
+		before: "0 runs, fails: true", across: "0 runs, fails: true", after: "0 runs, fails: true",
+	},
 }
 
 // Nodes of the last release and of this version follow the old rules alike, whichever leads. The new
