@@ -25,6 +25,9 @@ type acceptance struct {
 	line              int
 }
 
+// version returns the release of the entry, also for a difference on its nodes.
+func (a *acceptance) version() string { return strings.TrimSuffix(a.release, nodesSuffix) }
+
 // parseAccepted reads the list. The beginning of that file explains its format.
 func parseAccepted(text string) ([]acceptance, error) {
 	var all []acceptance
@@ -70,8 +73,8 @@ func (a *acceptance) extend(mark, rest string) {
 }
 
 // verdict returns the complaints about a case. found has its differences from each release. disputed
-// reports whether another release differs from a release in a step.
-func verdict(name string, found map[string][]difference, accepted []acceptance, disputed func(release, step string) bool) []string {
+// reports whether another release differs from the release of an entry in its step.
+func verdict(name string, found map[string][]difference, accepted []acceptance, disputed func(acceptance) bool) []string {
 	var complaints []string
 	open := map[string][]difference{}
 	for release, differences := range found {
@@ -87,7 +90,7 @@ func verdict(name string, found map[string][]difference, accepted []acceptance, 
 			continue
 		}
 		open[entry.release] = slices.Delete(open[entry.release], i, i+1)
-		if entry.reason == disagree && !disputed(entry.release, entry.step) {
+		if entry.reason == disagree && !disputed(entry) {
 			complaints = append(complaints, fmt.Sprintf("%s:%d: all releases agree with %s", acceptedFile, entry.line, entry.release))
 		}
 	}

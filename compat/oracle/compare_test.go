@@ -18,6 +18,12 @@ func (d difference) equals(other difference) bool {
 	return d.step == other.step && d.lines == other.lines
 }
 
+// without returns the differences that are not among the known ones. On the nodes of a release, a
+// step may do what the release does, or what this version does on its own nodes.
+func without(found, known []difference) []difference {
+	return slices.DeleteFunc(found, func(d difference) bool { return slices.ContainsFunc(known, d.equals) })
+}
+
 // overlaps reports whether the difference is in a step. The step of a flag names the flag and some of its commands.
 func (d difference) overlaps(step string) bool {
 	flag, _, isFlag := strings.Cut(step, " of ")

@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -18,11 +19,16 @@ type flagOf struct{ command, flag string }
 
 var roffEscapes = strings.NewReplacer(`\e`, `\`, `\-`, "-", `\(aq`, "'", `\(dq`, `"`, `\(ga`, "`", `\(ti`, "~", `\(ha`, "^", `\&`, "", `\fB`, "", `\fR`, "")
 
-// clauseEnd matches the end of a sentence or of a part that stands by itself.
-var clauseEnd = regexp.MustCompile(`[.;] |\.$`)
+// The help of a flag has these parts that are no mere wording.
+var (
+	defaultOfFlag  = regexp.MustCompile(`\(default\b[^()]*\)`)
+	variableOfFlag = regexp.MustCompile(`\[\$[^]]+]`)
+)
 
-// flagTexts returns the clauses of each flag's help. The man page has the help of all commands.
-func flagTexts(t *testing.T, v *version) map[flagOf][]string {
+const repeatable = "may be repeated"
+
+// flagsOf returns the facts of each flag. The man page has the help of all commands.
+func flagsOf(t *testing.T, v *version) map[flagOf][]string {
 	page, err := exec.CommandContext(t.Context(), v.binary, "manual").Output()
 	check(t, err)
 	flags := parseManPage(string(page))
@@ -44,32 +50,48 @@ func parseManPage(page string) map[flagOf][]string {
 		if !isFlag {
 			continue
 		}
-		// The form is "--jobs, -j N". Each name is a flag, and the argument is a part of its help.
+		// The form is "--jobs, -j N". Each name is a flag.
 		words := strings.Fields(strings.ReplaceAll(lines[i+1], ", ", " "))
 		names := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return word[0] != '-' })
-		clauses := []string{"argument: " + strings.Join(words[len(names):], " ")}
-		text := strings.ReplaceAll(lines[i+2], " (default", ". (default")
-		for _, clause := range clauseEnd.Split(text, -1) {
-			if clause != "" {
-				clauses = append(clauses, clause)
-			}
-		}
+		argument := strings.Join(words[len(names):], " ")
 		for _, name := range names {
-			flags[flagOf{command, name}] = clauses
+			flags[flagOf{command, name}] = factsOf(name, names, argument, lines[i+2])
 		}
 	}
 	return flags
 }
 
-// compareFlags returns a difference for each flag that has lost or changed a clause. Commands whose flag
+// factsOf returns what a script can rely on in a flag: its type, its default, its environment
+// variable and its other names. The word for the argument, such as N or TIME, names the type.
+//
+// A flag may gain facts, such as an alias. So a missing argument or default is a fact too: the help
+// does not name the default 0, and a script would notice its change.
+func factsOf(name string, names []string, argument, help string) []string {
+	facts := []string{
+		"argument: " + cmp.Or(argument, "none"),
+		cmp.Or(defaultOfFlag.FindString(help), "(no default)"),
+	}
+	if strings.Contains(help, repeatable) {
+		facts = append(facts, repeatable)
+	}
+	facts = append(facts, variableOfFlag.FindAllString(help, -1)...)
+	for _, other := range slices.Sorted(slices.Values(names)) {
+		if other != name {
+			facts = append(facts, "the same as "+other)
+		}
+	}
+	return facts
+}
+
+// compareFlags returns a difference for each flag that has lost or changed a fact. Commands whose flag
 // has changed in the same way share one difference.
 func compareFlags(old, other map[flagOf][]string) []difference {
 	type change struct{ flag, lines string }
 	commands := map[change][]string{}
-	for f, clauses := range old {
+	for f, facts := range old {
 		lines := []string{"- the flag exists"}
 		if other[f] != nil {
-			lines = diff(clauses, other[f])
+			lines = diff(facts, other[f])
 		}
 		if slices.ContainsFunc(lines, isRemoval) {
 			c := change{f.flag, strings.Join(lines, "\n")}

@@ -75,20 +75,74 @@ func TestDifferenceNamesItsStepAndRound(t *testing.T) {
 	}
 }
 
-func TestFlagMustKeepItsSentences(t *testing.T) {
-	page := func(text string) map[flagOf][]string {
-		return parseManPage(".SS \"farm run\"\n.TP\n\\fB\\-\\-wait TIME\\fR\n" + text + "\n")
+func TestFlagKeepsItsFactsButNotItsWords(t *testing.T) {
+	const page = `.SS "farm run"
+.TP
+\fB\-\-jobs, \-j N\fR
+run at most N inputs at once (default: 4). See \-\-cpus
+.TP
+\fB\-\-cpus N\fR
+give each task N CPUs
+.TP
+\fB\-\-here\fR
+run in this folder
+.TP
+\fB\-\-addr ADDRESSES\fR
+connect to ADDRESSES; may be repeated [$FARM_ADDR]
+.TP
+\fB\-\-engine ENGINE\fR
+use ENGINE (default for new ones: vm)
+`
+	for _, c := range []struct {
+		what  string
+		edits []string // pairs of old and new text
+		want  string
+	}{
+		{"other words", []string{"run at most N inputs at once", "limit the job to N tasks", `. See \-\-cpus`, ""}, ""},
+		{"moved default", []string{" (default: 4)", "", "at most N", "at most N (default: 4)"}, ""},
+		{"new alias", []string{`\-here`, `\-here, \-H`}, ""},
+		{"swapped names", []string{`\-\-jobs, \-j`, `\-j, \-\-jobs`}, ""},
+		{"new list", []string{"N CPUs", "N CPUs; may be repeated"}, ""},
+		{"other name", []string{`\-here`, `\-local`}, "--here of run: - the flag exists;"},
+		{"lost alias", []string{`, \-j N`, " N"}, "--jobs of run: - the same as -j;-j of run: - the flag exists;"},
+		{
+			"alias of another flag", []string{`\-jobs, \-j N\fR`, "\\-jobs N\n(default: 4)\n.TP\n-j N"},
+			"--jobs of run: - the same as -j;-j of run: - the same as --jobs;",
+		},
+		{"other type", []string{`\-cpus N`, `\-cpus SIZE`}, "--cpus of run: - argument: N\n+ argument: SIZE;"},
+		{"new argument", []string{`\-here`, `\-here FOLDER`}, "--here of run: - argument: none\n+ argument: FOLDER;"},
+		{"lost argument", []string{`\-cpus N`, `\-cpus`}, "--cpus of run: - argument: N\n+ argument: none;"},
+		{"lost list", []string{"; may be repeated", ""}, "--addr of run: - may be repeated;"},
+		{"lost variable", []string{" [$FARM_ADDR]", ""}, "--addr of run: - [$FARM_ADDR];"},
+		{"other default", []string{"ones: vm", "ones: yaegi"}, "--engine of run: - (default for new ones: vm)\n+ (default for new ones: yaegi);"},
+		{"new default", []string{"N CPUs", "N CPUs (default: 2)"}, "--cpus of run: - (no default)\n+ (default: 2);"},
+		{"lost default", []string{" (default for new ones: vm)", ""}, "--engine of run: - (default for new ones: vm)\n+ (no default);"},
+	} {
+		edited := strings.NewReplacer(c.edits...).Replace(page)
+		got := ""
+		for _, d := range compareFlags(parseManPage(page), parseManPage(edited)) {
+			got += d.step + ": " + d.lines + ";"
+		}
+		if got != c.want || edited == page {
+			t.Errorf("%s: the differences are %q, not %q, for\n%s", c.what, got, c.want, edited)
+		}
 	}
-	old := page("give up after TIME (default: 1s)")
-	if got := compareFlags(old, page("give up after TIME (default: 1s). See \\-\\-keep")); len(got) > 0 {
-		t.Errorf("a new sentence gives %+v", got)
+}
+
+func TestOldNodesAllowTheOutcomesOfBothVersions(t *testing.T) {
+	s, err := parseCase("first\nsecond\nthird\n")
+	check(t, err)
+	printing := func(words string) (records []record) {
+		for word := range strings.FieldsSeq(strings.Repeat(words+" ", rounds)) {
+			records = append(records, record{Stdout: word + "\n"})
+		}
+		return records
 	}
-	want := []difference{{step: "--wait of run", lines: "- (default: 1s)\n+ (default: 2s)"}}
-	if got := compareFlags(old, page("give up after TIME (default: 2s)")); !slices.Equal(got, want) {
-		t.Errorf("a new default gives %+v", got)
-	}
-	if got := compareFlags(old, nil); len(got) != 1 {
-		t.Errorf("a lost flag gives %+v", got)
+	release := printing("old old old")
+	known := compareRecords(s, release, printing("new new new"))
+	got := without(compareRecords(s, release, printing("old new neither")), known)
+	if want := []difference{{step: "third", lines: "- |old|\n+ |neither|"}}; !slices.Equal(got, want) {
+		t.Errorf("got %+v", got)
 	}
 }
 
@@ -106,9 +160,10 @@ func TestEntryAcceptsOnlyItsDifference(t *testing.T) {
 		"stale":              {nil, true, 1},
 		"another value":      {map[string][]difference{"old": {{step: "count", lines: "- 1\n+ 3"}}}, true, 2},
 		"another step":       {map[string][]difference{"old": {pinned, {step: "sum", lines: pinned.lines}}}, true, 1},
+		"on old nodes":       {map[string][]difference{"old": {pinned}, "old" + nodesSuffix: {pinned}}, true, 1},
 		"in another release": {map[string][]difference{"old": {pinned}, "new": {pinned}}, true, 1},
 	} {
-		got := verdict("case", c.found, accepted, func(string, string) bool { return c.disputed })
+		got := verdict("case", c.found, accepted, func(acceptance) bool { return c.disputed })
 		if len(got) != c.complaints {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -136,7 +191,7 @@ func TestFilesOfTheComparisonAreValid(t *testing.T) {
 	check(t, err)
 	corpus := corpusScripts(t)
 	for _, entry := range accepted {
-		if _, err := findRelease(entry.release); err != nil {
+		if _, err := findRelease(entry.version()); err != nil {
 			t.Errorf("%s:%d: %v", acceptedFile, entry.line, err)
 		}
 		named := func(st step) bool { return st.Name == entry.step }

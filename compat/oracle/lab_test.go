@@ -20,6 +20,9 @@ import (
 // firstLevel is the level of the first release that runs commands and programs, and whose pages mark their examples.
 const firstLevel = 3
 
+// firstLevelOfNodes is the level of the first release whose nodes also serve the command of this version.
+const firstLevelOfNodes = 9
+
 // firstPortOfFarms is the address that "farm dev" prefers.
 const firstPortOfFarms = "127.0.0.1:7400"
 
@@ -29,8 +32,21 @@ type version struct {
 	level  int        // only of a release
 	peers  []*version // the other releases
 	binary string     // is called farm, and is alone in its folder
-	digest string     // of the binary
+	nodes  string     // the binary that runs the farm of a script
+	digest string     // of both binaries
 	source string
+}
+
+// nodesSuffix follows the name of a release whose nodes have served the command of this version.
+const nodesSuffix = "-nodes"
+
+// onNodesOf returns the command v with the farm of a release, as for a user who upgrades the nodes last.
+func (v *version) onNodesOf(release *version) *version {
+	mixed := *v
+	mixed.name = v.name + " on nodes of " + release.name
+	mixed.nodes = release.binary
+	mixed.digest = digest(v.digest + release.digest)
+	return &mixed
 }
 
 // lab has what all cases share.
@@ -70,7 +86,7 @@ func newLab(t *testing.T) *lab {
 	check(t, os.Symlink(self, filepath.Join(l.tools, notebookCommand)))
 
 	for _, r := range released.All {
-		if r.Level < firstLevel || (*onlyLast && r != released.Last) {
+		if r.Level < firstLevel || !isChosen(r.Version) {
 			continue
 		}
 		binary, err := r.Binary(t.Context())
@@ -83,6 +99,9 @@ func newLab(t *testing.T) *lab {
 			release.peers = append(release.peers, earlier)
 		}
 		l.releases = append(l.releases, release)
+	}
+	if len(l.releases) == 0 {
+		t.Fatalf("the comparison has no release %q", *onlyRelease)
 	}
 	l.current = l.candidate(t)
 	return l
@@ -108,6 +127,7 @@ func (l *lab) install(t *testing.T, name, binary, source string) *version {
 	content := readFile(t, binary)
 	v := &version{name: name, source: source, digest: digest(content)}
 	v.binary = filepath.Join(l.dir, fmt.Sprint("bin", len(l.releases)), "farm")
+	v.nodes = v.binary
 	writeFile(t, v.binary, content, 0o755)
 	return v
 }

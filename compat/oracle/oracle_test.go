@@ -9,13 +9,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/released"
 )
 
 var (
-	enabled    = flag.Bool("releases", false, "compare this version with the releases")
-	onlyLast   = flag.Bool("last", false, "leave out the releases before the last one")
-	substitute = flag.String("farm", "", "absolute path of a farm command, or version of a release, that takes the place of this version")
-	recordsDir = flag.String("records", "", "folder that keeps what each farm command did, so that a later test does not run it again")
+	enabled     = flag.Bool("releases", false, "compare this version with the releases")
+	onlyLast    = flag.Bool("last", false, "leave out the releases before the last one")
+	onlyRelease = flag.String("only", "", "version of the only release in the comparison")
+	substitute  = flag.String("farm", "", "absolute path of a farm command, or version of a release, that takes the place of this version")
+	recordsDir  = flag.String("records", "", "folder that keeps what each farm command did, so that a later test does not run it again")
 )
 
 func TestMain(m *testing.M) {
@@ -26,8 +29,15 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	flag.Parse()
+	if *onlyLast {
+		*onlyRelease = released.Last.Version
+	}
 	m.Run()
 }
+
+// isChosen reports whether the flags include the release with this version.
+func isChosen(version string) bool { return *onlyRelease == "" || *onlyRelease == version }
 
 //farm:long
 func TestReleases(t *testing.T) {
@@ -37,9 +47,7 @@ func TestReleases(t *testing.T) {
 	lab := newLab(t)
 	accepted, err := parseAccepted(readFile(t, acceptedFile))
 	check(t, err)
-	if *onlyLast {
-		accepted = slices.DeleteFunc(accepted, func(entry acceptance) bool { return entry.release != lab.releases[0].name })
-	}
+	accepted = slices.DeleteFunc(accepted, func(entry acceptance) bool { return !isChosen(entry.version()) })
 	cases := lab.cases(t)
 	for _, entry := range accepted {
 		if cases[entry.caseName] == nil && entry.caseName != flagsCase {
@@ -47,9 +55,14 @@ func TestReleases(t *testing.T) {
 		}
 	}
 	t.Run(flagsCase, func(t *testing.T) {
-		judge(t, flagsCase, accepted, lab.releases, func(old, other *version) []difference {
-			return compareFlags(flagTexts(t, old), flagTexts(t, other))
-		}, lab.current)
+		compare := func(old, other *version) []difference {
+			return compareFlags(flagsOf(t, old), flagsOf(t, other))
+		}
+		found := map[string][]difference{}
+		for _, release := range lab.releases {
+			found[release.name] = compare(release, lab.current)
+		}
+		lab.judge(t, flagsCase, found, accepted, compare)
 	})
 	for _, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {
@@ -70,12 +83,13 @@ func (l *lab) cases(t *testing.T) map[string]map[*version]script {
 				t.Fatalf("an origin has only these cases for %s: %v", release.name, slices.Sorted(maps.Keys(scripts)))
 			}
 			for name, s := range scripts {
+				if s.Since > release.level {
+					continue
+				}
 				if all[name] == nil {
 					all[name] = map[*version]script{}
 				}
-				if s.Since <= release.level {
-					all[name][release] = s.whenSteady()
-				}
+				all[name][release] = s.whenSteady()
 			}
 		}
 	}
@@ -88,9 +102,6 @@ const minCases = 10
 
 // testCase compares this version with each release that has a script for the case.
 func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, accepted []acceptance) {
-	if len(scripts) == 0 {
-		t.Fatal("no release can run this case")
-	}
 	records := map[string][]record{}
 	run := func(s script, v, release *version) []record {
 		key := s.key(v, release)
@@ -99,7 +110,11 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 		}
 		return records[key]
 	}
-	var releases []*version
+	compare := func(old, other *version) []difference {
+		s := scripts[old]
+		return compareRecords(s, run(s, old, old), run(s, other, old))
+	}
+	found := map[string][]difference{}
 	for _, release := range l.releases {
 		s, ok := scripts[release]
 		if !ok {
@@ -111,33 +126,29 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 		if err := s.checkRelease(run(s, release, release)); err != nil {
 			t.Errorf("the case says nothing about %s: %v", release.name, err)
 		}
-		releases = append(releases, release)
+		found[release.name] = compare(release, l.current)
+		if !s.NoFarm && release.level >= firstLevelOfNodes {
+			mixed := compare(release, l.current.onNodesOf(release))
+			found[release.name+nodesSuffix] = without(mixed, found[release.name])
+		}
 	}
-	compare := func(old, other *version) []difference {
-		s := scripts[old]
-		return compareRecords(s, run(s, old, old), run(s, other, old))
-	}
-	judge(t, name, accepted, releases, compare, l.current)
+	l.judge(t, name, found, accepted, compare)
 }
 
 // judge reports the differences of a case that the list does not accept, and the entries that are not true.
-func judge(t *testing.T, name string, accepted []acceptance, releases []*version, compare func(old, other *version) []difference, current *version) {
+func (l *lab) judge(t *testing.T, name string, found map[string][]difference, accepted []acceptance, compare func(old, other *version) []difference) {
 	t.Helper()
-	found := map[string][]difference{}
-	for _, release := range releases {
-		found[release.name] = compare(release, current)
-	}
-	disputed := func(release, step string) bool {
-		if *onlyLast {
+	disputed := func(entry acceptance) bool {
+		if *onlyRelease != "" {
 			return true // only the comparison with all releases can tell
 		}
-		old := releases[slices.IndexFunc(releases, func(v *version) bool { return v.name == release })]
+		old := l.releases[slices.IndexFunc(l.releases, func(v *version) bool { return v.name == entry.version() })]
 		return slices.ContainsFunc(old.peers, func(peer *version) bool {
-			return slices.ContainsFunc(compare(old, peer), func(d difference) bool { return d.overlaps(step) })
+			return slices.ContainsFunc(compare(old, peer), func(d difference) bool { return d.overlaps(entry.step) })
 		})
 	}
 	if complaints := verdict(name, found, accepted, disputed); len(complaints) > 0 {
-		t.Errorf("%s differs from a release:\n%s", current.name, strings.Join(complaints, "\n"))
+		t.Errorf("%s differs from a release:\n%s", l.current.name, strings.Join(complaints, "\n"))
 	}
 }
 

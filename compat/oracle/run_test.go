@@ -121,7 +121,7 @@ var readyLine = regexp.MustCompile(`^farm of \d+ nodes? is ready at (\S+) `)
 // startFarm runs "farm dev" until its result is called. The offer of the farm does not depend on the machine.
 func (n *session) startFarm(ctx context.Context, flags []string) (stop func()) {
 	args := append([]string{"dev", "-n", "1", "--slots", "2", "--cpus", "4", "--memory", "4GiB", "--work-dir", filepath.Join(n.root, "work")}, flags...)
-	cmd := n.command(ctx, n.version.binary, args...)
+	cmd := n.command(ctx, n.version.nodes, args...)
 	var messages strings.Builder
 	cmd.Stderr = &messages
 	stdout, err := cmd.StdoutPipe()

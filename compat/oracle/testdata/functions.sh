@@ -4,7 +4,7 @@
 #   RELEASE    the farm command of the release in this comparison, while "farm" is the version under test
 #   PROJECT    the first folder of the script, whose files are compared
 #   ROOT       the folder above it, with home, tmp and work, whose files are not compared
-#   FARM_ADDR  the address of the farm, and WEB its HTTP address
+#   FARM_ADDR  the address of the farm, and WEB its HTTP address. In one run, its nodes are of the release
 #   FARM_SRC   the source of the version under test
 set -o pipefail
 trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT

@@ -187,3 +187,22 @@ farm exec inbox 'got := 0; func Take(xs []float64) { got = len(xs) + int(xs[len(
 farm submit --id "sender$ROUND" -c 'import "farm"; xs := make([]float64, 300_000); for i := range xs { xs[i] = 1.5 }; farm.Send("inbox", "Take", xs)'
 farm task wait "sender$ROUND/1"
 farm get inbox got
+
+## removed-failure
+#: since 0.10
+cat >square.go <<'GO'
+import ("farm"; "strings")
+
+// Square fails for 2, except in the task that a retry of the job creates.
+func Square(n int) int {
+	if n == 2 && !strings.HasSuffix(farm.TaskID(), "/r1") {
+		panic("on purpose")
+	}
+	return n * n
+}
+GO
+seq 3 | farm map --id "squares$ROUND" --chunk 1 --max-failures -1 --call Square square.go # exits 0 1
+farm task remove --job "squares$ROUND" --state failed
+farm job results --max-failures -1 "squares$ROUND" # exits 0 1
+farm job retry "squares$ROUND"
+farm job results "squares$ROUND"
