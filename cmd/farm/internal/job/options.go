@@ -75,7 +75,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		sshFlag(&o.hosts),
 		&cli.BoolFlag{Name: "own-allocation", Usage: "with --slurm: give each attempt a Slurm job of its own, as sbatch does. Each input then waits in the queue of Slurm", Destination: &o.ownAllocation},
 		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
-		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
+		&cli.StringFlag{Name: "id", Usage: "name the job `ID`, so that the same command continues it. farm refuses that ID with other code or inputs", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
 	}, o.slurm.Flags("run the inputs only in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'"), cmdline.OptionFlags(&o.Map))...)
 }

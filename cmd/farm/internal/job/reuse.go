@@ -15,8 +15,8 @@ import (
 
 // reuseFlag returns the flag that asks for earlier results.
 func reuseFlag(to *bool) cli.Flag {
-	return &cli.BoolFlag{Name: "reuse", Usage: "run only what has changed: an input gets the result and the files of a kept task of yours " +
-		"that has succeeded with the same command or program, arguments, environment and files. The files that a command line names count too. " +
+	return &cli.BoolFlag{Name: "reuse", Usage: "run only the inputs whose command or program, arguments, environment or files have changed, " +
+		"including the files that a command line names. The other inputs get the results and files of your kept tasks that have succeeded. " +
 		"With --here, farm warns of other changed files in the folder", Destination: to}
 }
 

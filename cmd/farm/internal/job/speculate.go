@@ -14,8 +14,8 @@ import (
 func speculateFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "speculate",
 		Usage: "give an input that runs much longer than the others a second attempt on an idle worker, and take the first result. " +
-			"Two runs of one input must be able to work at the same time. " +
-			"They can damage a shared file that both write, and random results become biased, because the quicker draw wins. --speculate=false turns it off"}
+			"Both attempts run at once, so they can damage a shared file, and random results become biased towards quick draws. " +
+			"--speculate=false turns it off"}
 }
 
 // speculateValue returns Map.Speculate for speculateFlag.

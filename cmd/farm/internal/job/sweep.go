@@ -39,7 +39,8 @@ func (s *sweep) flags() []cli.Flag {
 				s.axes = append(s.axes, a)
 				return err
 			})},
-		&cli.GenericFlag{Name: "files", Usage: "make an input for each file that matches `PATTERN`, such as 'photos/**/*.jpg'. The input is its relative path, and the file travels with it; may be repeated. A pattern that ends with a slash, such as 'cases/*/', selects folders instead",
+		&cli.GenericFlag{Name: "files", Usage: "make an input for each file that matches `PATTERN`, such as 'photos/**/*.jpg', or for each folder " +
+			"if it ends with a slash, as in 'cases/*/'; may be repeated. The input is the relative path, and the content travels with it",
 			Value: cmdline.Setter(func(text string) error {
 				s.patterns = append(s.patterns, text)
 				if text == "" {

@@ -186,13 +186,13 @@ var mainFlags = []flagText{
 // contrasts has the sentences with which flags that are easily confused point to each other.
 var contrasts = []flagText{
 	{jobs, "file", "All inputs get this file; to make an input of each file, use --files"},
-	{jobs, "files", "To give one file to all inputs, use --file. To read inputs from a file, use --in"},
+	{jobs, "files", "To give one file to all inputs, use --file; to read inputs from a file, use --in"},
 	{jobs, "in", "To make an input of each whole file, use --files"},
 	{jobs, "continue", "To continue an interrupted job, use --id"},
-	{jobs, "id", "To run only the changed inputs of a program or command, use --reuse in a new job. --continue is only for the variables of a fold"},
+	{jobs, "id", "To run only changed inputs of a program or command, use --reuse in a new job; to keep the variables of a fold, use --continue"},
 	{jobs, "reuse", "To continue an unchanged job, use --id"},
 	{"run, job results", "tag", `For Go's build tags, see --tags of "farm map"`},
-	{"map", "tags", `To see the input of each result, as with --tag of "farm run", use --with-inputs`},
+	{"map", "tags", `Unlike --tag of "farm run", it does not print inputs; --with-inputs does`},
 	{allWork, "keep", "To keep created files too, use --keep-files"},
 	{allWork, "keep-files", "To choose for how long, use --keep"},
 	{jobs + ", job results", "out", "For created files, use --out-dir"},

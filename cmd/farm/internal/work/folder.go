@@ -32,7 +32,7 @@ func IsFolder(path string) bool {
 // BuildFlags returns the flags that fill o.
 func BuildFlags(o *tasks.BuildOptions) []cli.Flag {
 	return []cli.Flag{
-		cmdline.ListFlag("tags", "build a program with the build tags `TAG,...`", func(all []string) error {
+		cmdline.ListFlag("tags", "pass the build tags `TAG,...` to the Go compiler", func(all []string) error {
 			o.Tags = all
 			return nil
 		}),
