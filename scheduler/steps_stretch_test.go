@@ -1,132 +1,12 @@
 package scheduler
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
-	"farm/internal/dev/seeds"
+	"farm/internal/resources"
 )
-
-// stretchScene is a scene whose worker keeps drafts. Each cell appends its round to the log of its
-// namespace, and sends that round to the next namespace.
-type stretchScene struct {
-	*scene
-	drafts      map[string]keptDraft // by namespace
-	incarnation uint64
-	sendsTo     string // each cell also sends to this namespace, unless it is empty
-}
-
-type keptDraft struct {
-	stretch, epoch, count uint64
-	log                   string
-}
-
-func newStretchScene(t *testing.T) *stretchScene {
-	s := &stretchScene{scene: newSceneOfLevel(t, storedStretches), incarnation: 2}
-	s.restartWorker()
-	return s
-}
-
-func (s *stretchScene) restartWorker() {
-	s.incarnation++
-	s.drafts = map[string]keptDraft{}
-	s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: s.incarnation, Slots: 8, Has: []string{"level:10", "level:9"}})
-}
-
-func stretchedLoop(rounds uint64, resume bool) *OpenStep {
-	c := loopOf(rounds, resume)
-	c.StoreEvery = 60 * second
-	return c
-}
-
-// logAfter returns the log of each member after some rounds.
-func logAfter(rounds uint64) string {
-	log := ">"
-	for round := range rounds {
-		log += fmt.Sprintf(" %d m%[1]d", round+1)
-	}
-	return log
-}
-
-// run returns the report of a task.
-func (s *stretchScene) run(t *TaskRecord) *Complete {
-	c := s.logReport(t.ID)
-	d, kept := s.state.DraftOf(t), s.drafts[t.Namespace]
-	if d.Count == 0 {
-		kept = keptDraft{stretch: d.Stretch, epoch: t.Epoch, log: s.logOf(t.Namespace)}
-	}
-	if kept.stretch != d.Stretch || kept.epoch != t.Epoch || kept.count != d.Count {
-		c.Status, c.Delta = DraftLost, Delta{}
-		return c
-	}
-	switch round, position, _ := s.state.RoundOf(t); {
-	case d.Stores:
-	case t.isCell():
-		kept.log += fmt.Sprint(" ", round)
-		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {
-			c.Submits = append(c.Submits, &Submit{ID: t.ID + "/" + name, Namespace: name, Kind: Run, Body: fmt.Append(nil, "m", round)})
-		}
-	default:
-		kept.log += " " + string(t.Body)
-	}
-	c.Stretch, c.Draft, c.Delta = d.Stretch, d.Count, logDelta(kept.log)
-	if d.Stretch != 0 && !d.Stores {
-		c.Delta = Delta{}
-	}
-	kept.count++
-	s.drafts[t.Namespace] = kept
-	return c
-}
-
-func (s *stretchScene) loop() *StepInfo { return s.state.StepInfo("l", nil) }
-
-// runUntil runs tasks until a condition holds, or none is left.
-func (s *stretchScene) runUntil(holds func(*StepInfo) bool) {
-	for list := s.heads(); len(list) > 0 && !holds(s.loop()); list = s.heads() {
-		s.state.Step(s.run(list[0]))
-		s.reload()
-	}
-}
-
-func (s *stretchScene) runToRound(round uint64) {
-	s.runUntil(func(x *StepInfo) bool { return x.RunningRound == round })
-}
-
-func (s *stretchScene) runToEnd() { s.runUntil(func(*StepInfo) bool { return false }) }
-
-func (s *stretchScene) wantRounds(state TaskState, done uint64) {
-	s.t.Helper()
-	if x := s.loop(); x.State != state || x.Done != done {
-		s.t.Fatalf("the loop is %+v, want %s after %d rounds", x, state, done)
-	}
-	for _, name := range trio {
-		s.wantLog(name, logAfter(done))
-	}
-}
-
-func TestStretchMakesOneVersion(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
-	s.runToRound(8)
-	s.wantRounds(Running, 1)
-	before := s.state.Namespace("c0").Version
-	s.runUntil(func(x *StepInfo) bool { return x.Storing && x.Cells == 1 })
-	s.wantRounds(Running, 1)
-	s.runToEnd()
-	s.wantRounds(Succeeded, 9)
-	if got := s.state.Namespace("c0").Version - before; got != 1 {
-		t.Errorf("eight rounds have made %d versions", got)
-	}
-	if got := len(s.state.Finished("", "", 100)); got != 2*len(trio) {
-		t.Errorf("%d tasks are kept, want the sets and the last cells", got)
-	}
-	s.do(&ChangeStep{ID: "l", Change: UndoStep})
-	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("l")})
-	s.wantLog("c0", ">")
-}
 
 func TestEventsThatEndAStretch(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -175,36 +55,6 @@ func TestFilesEndAStretch(t *testing.T) {
 	}
 }
 
-func TestOtherTasksWaitForTheStore(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
-	s.runToRound(5)
-	s.call("first", "c1")
-	s.call("second", "c1")
-	if got := s.state.WaitsFor(s.wantState("first", Queued)); !strings.Contains(got, "loop l") {
-		t.Errorf("the task waits for %q", got)
-	}
-	s.runToEnd()
-	s.wantLog("c1", strings.Replace(logAfter(9), "m5", "m5 first second", 1))
-	if x := s.loop(); x.Losses != 0 {
-		t.Errorf("the loop is %+v", x)
-	}
-}
-
-// A handler can write to a namespace that it has not announced, if that line is empty.
-func TestTransactionCannotWriteUnderADraft(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
-	s.runToRound(5)
-	s.do(s.run(s.heads()[0]))
-	s.do(&Submit{ID: "tx", Kind: Run, Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "other"}}}}})
-	tx := s.wantState("tx", Running)
-	s.do(&Complete{Task: tx.ID, Attempt: tx.Attempt, Worker: tx.Worker, Incarnation: tx.Incarnation, Status: Success,
-		Access: &Access{Writes: []Write{{Namespace: "c0", Delta: logDelta("overwritten")}}}})
-	s.wantState("tx", Queued)
-	s.wantRounds(Running, 1)
-}
-
 func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
 	s := newStretchScene(t)
 	s.do(stretchedLoop(9, false))
@@ -220,155 +70,230 @@ func TestOnlyStoredRoundsLeaveTheGroup(t *testing.T) {
 	s.wantRounds(Succeeded, 9)
 }
 
-func (s *stretchScene) failInRound(round uint64) *TaskRecord {
-	s.runToRound(round)
-	failed := s.heads()[1]
-	c := s.run(failed)
-	c.Status, c.Delta, c.Cause = Failure, Delta{}, "panic: x"
-	s.state.Step(c)
-	s.reload()
-	return failed
+// wantInterval checks the length of the stretch that has just begun, and runs it to its store.
+func (s *stretchScene) wantInterval(length int64) {
+	s.t.Helper()
+	done := s.loop().Done
+	s.wait(length - 1)
+	s.runToRound(done + 2)
+	s.wantRounds(Running, done)
+	s.wait(1)
+	s.runToRound(done + 3)
+	s.wantRounds(Running, done+2)
 }
 
-func TestFailureDropsTheStretch(t *testing.T) {
-	for name, repair := range map[string]func(id string) Command{
-		"retry":  func(id string) Command { return &Retry{ID: id} },
-		"resume": func(string) Command { return stretchedLoop(9, true) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newStretchScene(t)
-			s.do(stretchedLoop(9, false))
-			failed := s.failInRound(7)
-			s.do(&ChangeStep{ID: "l", Change: StopStep})
-			s.wantRounds(Failed, 1)
-			x := s.state.StepDetails("l", nil)
-			if x.FailedRound != 7 || len(x.Failed) != 1 || x.Failed[0].ID != failed.ID {
-				t.Fatalf("the loop is %+v", x)
-			}
-			s.wantState(x.CellIDs[0], Succeeded) // the results belong to the stored round
-			if _, loops := s.state.StepsIn("c0"); len(loops) != 1 || x.CellIDs[1] != failed.ID {
-				t.Errorf("readers learn of the loops %q, and the cells are %q", loops, x.CellIDs)
-			}
-			s.do(repair(failed.ID))
-			s.do(stretchedLoop(9, false))
-			s.runToEnd()
-			s.wantRounds(Succeeded, 9)
-		})
+// loseStretches loses some stretches in a row, and runs the loop to the beginning of the next one.
+func (s *stretchScene) loseStretches(count int) {
+	s.t.Helper()
+	for range count {
+		s.loseDraft()
+		s.runToRound(s.loop().Done + 2)
 	}
 }
 
-// The repeated rounds would send the message again, so its removal must not seem to work.
-func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
-	s := newStretchScene(t)
-	s.do(stretchedLoop(9, false))
-	s.runToRound(4)
-	for _, cell := range s.heads() {
-		s.do(s.run(cell))
+func TestLossHalvesTheInterval(t *testing.T) {
+	type row struct {
+		losses int
+		want   int64
 	}
-	message := s.failInRound(4)
-	s.refused(&PurgeTask{ID: message.ID}, Conflict, "without --store-every")
-	s.refused(&ChangeStep{ID: message.ID, Change: SkipMessage}, Conflict, "without --store-every")
-	s.wantRounds(Failed, 1)
+	forEachCase(t, map[string]row{
+		"no loss":    {0, interval},
+		"one loss":   {1, interval / 2},
+		"two losses": {2, interval / 4},
+	}, func(_ *testing.T, s *stretchScene, x row) {
+		s.beginInRound(2)
+		s.loseStretches(x.losses)
+		s.wantInterval(x.want)
+	})
 }
 
-func TestRetriesRepeatTheStretch(t *testing.T) {
-	s := newStretchScene(t)
-	c := stretchedLoop(9, false)
-	c.Task.Retries = 1
-	s.do(c)
-	s.failInRound(6)
-	s.failInRound(7)
-	if x := s.loop(); x.State != Running || x.Losses != 2 || !strings.Contains(x.LastLoss, "panic: x") {
-		t.Fatalf("the loop is %+v", x)
-	}
-	s.failInRound(7)
-	s.wantRounds(Failed, 3)
+func TestStoreDoublesTheIntervalUpToTheFlag(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(stretchedLoop(100, false))
+		s.runToRound(2)
+		s.loseStretches(2)
+		s.wantInterval(interval / 4)
+		s.wantInterval(interval / 2)
+		s.wantInterval(interval)
+		s.wantInterval(interval)
+	})
 }
 
-func TestStretchesRefuse(t *testing.T) {
-	s := newStepScene(t)
-	s.refused(stretchedLoop(3, false), Invalid, "feature level 10")
-	s.do(&RaiseLevel{storedStretches})
-	for text, change := range map[string]func(*OpenStep){
-		"needs --rounds":   func(c *OpenStep) { c.Rounds, c.Task = 0, nil },
-		"must be positive": func(c *OpenStep) { c.StoreEvery = -1 },
-		"at most 24 hours": func(c *OpenStep) { c.StoreEvery = maxStoreEvery + 1 },
-		"for the network":  func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:network"}} },
-		"for writing":      func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:write:out"}} },
-		"have no limit":    func(c *OpenStep) { c.Task.Options = &TaskOptions{FailAfterLosses: 1} },
-		"cannot import":    func(c *OpenStep) { c.Task.Options = &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "a"}}}} },
-	} {
-		c := stretchedLoop(3, false)
-		change(c)
-		s.refused(c, Invalid, text)
-	}
+// The resumption may bring other code, whose faults only an ordinary round explains.
+func TestFirstRoundAfterAResumptionIsOrdinary(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(3)
+		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.runToEnd()
+		s.do(stretchedLoop(9, true))
+		s.runToRound(8)
+		s.wantRounds(Running, 4)
+	})
 }
 
-func TestEarlyEffectsFailInEachRound(t *testing.T) {
-	for text, change := range map[string]func(*Complete){
-		"farm.Wait":      func(c *Complete) { c.Status = Blocked },
-		"timers":         func(c *Complete) { c.Submits[0].Delay = second },
-		"choose the IDs": func(c *Complete) { c.Submits[0].ID = "mine" },
-		"unique keys":    func(c *Complete) { c.Submits[0].Options = &TaskOptions{Unique: &UniqueKey{Key: "k"}} },
-		"requests":       func(c *Complete) { c.Replies = []string{c.Submits[0].ID} },
-	} {
-		for _, round := range []uint64{1, 4} {
-			s := newStretchScene(t)
-			s.do(stretchedLoop(9, false))
-			s.runToRound(round)
-			c := s.run(s.heads()[0])
-			change(c)
-			s.do(c)
-			if got := s.wantState(c.Task, Failed).newestCause(); !strings.Contains(got, text) {
-				t.Errorf("in round %d, the cause is %q, want %q", round, got, text)
-			}
+func TestCommandWithoutTheFlagEndsTheStretches(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(3)
+		s.do(loopOf(9, false))
+		s.runToRound(5)
+		s.runIn("c0")
+		s.wantLog("c0", logAfter(4)+" 5")
+	})
+}
+
+// The round waits for its first cell here, which a stop takes back in a loop without stretches.
+func TestStopBetweenTwoRoundsKeepsTheStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(4)
+		s.runIn("c0", "c1", "c2", "c0", "c1")
+		s.state.useUpPortions()
+		s.runIn("c2")
+		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.runToEnd()
+		s.wantRounds(Cancelled, 5)
+	})
+}
+
+func TestFullMemoryEndsAStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.runIn(trio...) // the cells, whose messages would wait for memory
+		s.do(&SetMemory{Bytes: 1, Node: "n"})
+		s.runUntil(func(x *StepInfo) bool { return x.RunningRound > 5 })
+		s.wantRounds(Running, 5)
+		s.do(&SetMemory{})
+		s.wait(second)
+		s.wantSuccess()
+	})
+}
+
+func TestWorkerKeepsDraftsUntilItsEndIsNear(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: Offer{Ends: s.now + storeMargin}})
+		s.beginInRound(5)
+		s.wantRounds(Running, 1)
+		s.wait(1)
+		s.runToRound(6)
+		s.wantRounds(Running, 5)
+	})
+}
+
+func TestWorkerOfAnEarlierLevelGetsNoTaskOfTheLoop(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.incarnation++
+		s.do(&WorkerUp{Worker: "w", Node: "w", Incarnation: s.incarnation, Slots: 8, Has: []string{"level:9"}})
+		s.do(stretchedLoop(9, false))
+		if list := s.state.Assigned("w"); len(list) > 0 {
+			t.Fatalf("the worker has got %s", list[0].ID)
 		}
-	}
-}
-
-// Whatever is lost, the namespaces show one round between two stretches, and the loop ends.
-func TestLossesChangeNoResult(t *testing.T) {
-	const rounds = 25
-	for seed := range seeds.Range(30, 300) {
-		rnd := rand.New(rand.NewPCG(seed, 1))
-		s := newStretchScene(t)
-		if seed%2 == 0 {
-			s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
-		}
-		s.do(stretchedLoop(rounds, false))
-		for i := 0; s.loop().State == Running; i++ {
-			if i == 100_000 {
-				t.Fatalf("seed %d: the loop does not end: %+v", seed, s.loop())
-			}
-			s.disturb(rnd)
-			if x := s.state.steps.open["l"]; x != nil && x.stretch.canBeLost() {
-				s.wantRounds(Running, x.done)
-			}
-		}
-		s.wantRounds(Succeeded, rounds)
-		if err := CheckInvariants(s.state); err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
-	}
-}
-
-// disturb lets one thing happen, which is usually the report of a task.
-func (s *stretchScene) disturb(rnd *rand.Rand) {
-	list := s.heads()
-	switch choice := rnd.IntN(100); {
-	case choice < 1:
 		s.restartWorker()
-	case choice < 2:
-		delete(s.drafts, trio[rnd.IntN(len(trio))])
-	case choice < 10:
-		s.reload()
-	case choice < 30 || len(list) == 0:
-		s.wait(rnd.Int64N(4 * second))
-	case choice < 31: // the task runs, but its report is lost
-		t := list[rnd.IntN(len(list))]
-		s.run(t)
-		s.do(&Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []AttemptRef{{t.ID, t.Attempt}}})
-	default:
-		s.state.Step(s.run(list[rnd.IntN(len(list))]))
+		s.wantSuccess()
+	})
+}
+
+// Such a message may need another worker than the one with the draft, or wait for a long time.
+func TestUnsuitableMessageWaitsForAStore(t *testing.T) {
+	forEachCase(t, map[string]*TaskOptions{
+		"other resources": {Requires: &Requirements{Amounts: resources.Amounts{CPUs: 2}}},
+		"a further need":  {Needs: []string{"label:disk=ssd"}},
+		"a dependency":    {Timing: Timing{After: []string{"init-c0"}, AfterWhen: AllFinished}},
+		"an import":       {Sharing: importing([]string{"other"}, nil)},
+	}, func(_ *testing.T, s *stretchScene, options *TaskOptions) {
+		s.beginInRound(5)
+		s.wantStoreBeforeMessage(options.clone())
+	})
+}
+
+// The draft is in the process of the methods, and a cell runs in another process.
+func TestMessageOfAnotherKindWaitsForAStore(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(s.loopOfMethods(9))
+		s.runToRound(5)
+		s.wantStoreBeforeMessage(nil)
+	})
+}
+
+// wantStoreBeforeMessage lets c0 send a cell with some options in round 5, and checks that all
+// members are stored when that message starts.
+func (s *stretchScene) wantStoreBeforeMessage(options *TaskOptions) {
+	s.t.Helper()
+	c := s.reportIn("c0")
+	message := &Submit{ID: c.Task + "/1", Namespace: "c1", Kind: Run, Body: []byte("m5"), Options: options}
+	c.Submits = []*Submit{message}
+	s.do(c)
+	s.runIn("c1", "c2")
+	s.runUntil(func(*StepInfo) bool { return s.state.Task(message.ID).State == Running })
+	s.wantState(message.ID, Running)
+	for _, name := range trio {
+		s.wantLog(name, logAfter(4)+" 5")
 	}
+}
+
+func TestMessageWithTheNeedsOfTheCellsRunsOnTheDraft(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		loop := s.loopOfMethods(9) // its messages get the architecture of the program as a need
+		loop.Task.Options.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
+		s.do(loop)
+		s.runToRound(8)
+		s.wantRounds(Running, 1)
+		s.wantSuccess()
+	})
+}
+
+func TestFilesDoNotHideAMessageThatLeavesTheGroup(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(s.loopOfMethods(9))
+		s.runToRound(5)
+		s.sendsTo = "outside"
+		s.runIn("c0")
+		s.sendsTo = ""
+		s.do(uploadOf("frame"))
+		c := s.reportIn("c1")
+		c.Files = manifestOf("frame")
+		s.do(c)
+		s.runUntil(func(*StepInfo) bool { return s.state.Head("outside") != nil })
+		s.wantLog("c0", logAfter(4)+" 5")
+	})
+}
+
+func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		wantReason := func(round uint64, want string) {
+			t.Helper()
+			s.runToRound(round)
+			if got := s.loop().StoresBecause; got != want {
+				t.Errorf("in round %d the loop stores because %q, want %q", round, got, want)
+			}
+		}
+		s.do(stretchedLoop(100, false))
+		s.runToRound(3)
+		for _, first := range []uint64{3, 7} {
+			s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation, Offer: Offer{Ends: s.now + second}})
+			wantReason(first+1, "") // one early store is no news
+			wantReason(first+2, "a worker is near the end of its lifetime")
+			s.do(&WorkerOffers{Worker: "w", Incarnation: s.incarnation})
+			wantReason(first+4, "")
+		}
+	})
+}
+
+// A worker takes the arguments of a message from that cell.
+func TestAssignmentsInTheGroupNameTheCell(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		wantCell := func(when, namespace string, want bool) {
+			t.Helper()
+			if got := s.state.DraftOf(s.state.Head(namespace)).Cell != nil; got != want {
+				t.Errorf("%s, the task in %s names the cell: %t, want %t", when, namespace, got, want)
+			}
+		}
+		s.sendsTo = "outside"
+		s.beginInRound(1)
+		s.runIn(trio...)
+		s.sendsTo = ""
+		wantCell("in an ordinary round", "c0", true)
+		wantCell("in an ordinary round", "outside", false)
+		s.runToRound(3)
+		s.do(loopOf(9, false))
+		wantCell("in the last stretch", "c0", true)
+	})
 }

@@ -1,0 +1,123 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStretchesRefuse(t *testing.T) {
+	s := newStepScene(t)
+	s.refused(stretchedLoop(3, false), Invalid, "feature level 10")
+	s.do(&RaiseLevel{storedStretches})
+	for text, change := range map[string]func(*OpenStep){
+		"needs --rounds":   func(c *OpenStep) { c.Rounds, c.Task = 0, nil },
+		"must be positive": func(c *OpenStep) { c.StoreEvery = -1 },
+		"at most 24 hours": func(c *OpenStep) { c.StoreEvery = maxStoreEvery + 1 },
+		"for the network":  func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:network"}} },
+		"for writing":      func(c *OpenStep) { c.Task.Options = &TaskOptions{Needs: []string{"grant:write:out"}} },
+		"have no limit":    func(c *OpenStep) { c.Task.Options = &TaskOptions{FailAfterLosses: 1} },
+		"cannot import":    func(c *OpenStep) { c.Task.Options = &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "a"}}}} },
+	} {
+		c := stretchedLoop(3, false)
+		change(c)
+		s.refused(c, Invalid, text)
+	}
+}
+
+// wantFailure applies a report, and checks that its task fails for a cause.
+func (s *stretchScene) wantFailure(c *Complete, cause string) {
+	s.t.Helper()
+	s.do(c)
+	if got := s.wantState(c.Task, Failed).newestCause(); !strings.Contains(got, cause) {
+		s.t.Errorf("the cause is %q, want %q", got, cause)
+	}
+}
+
+// bothKindsOfRounds has an ordinary round, and a round of a stretch.
+var bothKindsOfRounds = map[string]uint64{"ordinary": 1, "in a stretch": 4}
+
+func TestEarlyEffectsFailInEachRound(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*Complete)
+		cause  string
+	}{
+		"a wait":           {func(c *Complete) { c.Status = Blocked }, "cannot wait in farm.Wait"},
+		"a missing import": {func(c *Complete) { c.Status = Incomplete }, "cannot import namespaces"},
+		"an import":        {func(c *Complete) { c.Access = &Access{} }, "cannot import namespaces"},
+		"a delay":          {func(c *Complete) { c.Submits[0].Delay = second }, "cannot set or cancel timers"},
+		"a named timer":    {func(c *Complete) { c.Timers = []TimerChange{{Name: "t"}} }, "cannot set or cancel timers"},
+		"a chosen ID":      {func(c *Complete) { c.Submits[0].ID = "mine" }, "cannot choose the IDs"},
+		"a unique key":     {func(c *Complete) { c.Submits[0].Options = &TaskOptions{Unique: &UniqueKey{Key: "k"}} }, "cannot use unique keys"},
+		"a request":        {func(c *Complete) { c.Replies = []string{c.Submits[0].ID} }, "cannot send requests"},
+		"a task of a job":  {func(c *Complete) { c.Submits[0].Job = "j" }, "cannot add tasks to jobs"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachCase(t, bothKindsOfRounds, func(_ *testing.T, s *stretchScene, round uint64) {
+				s.beginInRound(round)
+				c := s.reportIn("c0")
+				x.change(c)
+				s.wantFailure(c, x.cause)
+			})
+		})
+	}
+}
+
+func TestMemberCannotRemoveItsNamespace(t *testing.T) {
+	forEachCase(t, bothKindsOfRounds, func(_ *testing.T, s *stretchScene, round uint64) {
+		s.do(s.loopOfMethods(9))
+		s.runToRound(round)
+		c := s.reportIn("c0")
+		c.Removes, c.Delta = true, Delta{}
+		s.wantFailure(c, "cannot remove its namespaces")
+		s.wantLog("c0", logAfter(s.loop().Done))
+	})
+}
+
+func TestFailureKeepsItsCauseDespiteEarlyEffects(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(4)
+		c := asFailure(s.reportIn("c0"))
+		c.Submits[0].Delay = second
+		s.wantFailure(c, "panic: x")
+	})
+}
+
+func TestEarlyEffectsAreAllowedAfterTheLastStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		withChosenID := func() *Complete {
+			c := s.reportIn("c0")
+			c.Submits[0].ID = "mine"
+			return c
+		}
+		s.beginInRound(4)
+		s.do(loopOf(9, false)) // the stretch stays open until the end of the round
+		s.wantFailure(withChosenID(), "cannot choose the IDs")
+		s.do(loopOf(9, true))
+		s.do(withChosenID())
+		s.wantSuccess()
+	})
+}
+
+func TestEarlyEffectsAreAllowedOutsideTheGroup(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(4)
+		s.sendsTo = "outside"
+		s.runUntil(func(*StepInfo) bool { return s.state.Head("outside") != nil })
+		c := s.reportIn("outside")
+		c.Submits = []*Submit{{ID: "mine", Namespace: "other", Kind: Run}}
+		s.do(c)
+		s.wantState("mine", Queued)
+		s.wantSuccess()
+	})
+}
+
+// The state would drop these variables in silence.
+func TestVariablesBetweenTwoStoresAreRefused(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(4)
+		c := s.reportIn("c0")
+		c.Delta = logDelta("early")
+		s.wantFailure(c, "reported variables between two stores")
+		s.wantRounds(Failed, 1)
+	})
+}

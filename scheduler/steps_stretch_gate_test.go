@@ -1,0 +1,185 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestOtherTasksWaitForTheStore(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(9, false))
+	s.runToRound(5)
+	s.call("first", "c1")
+	s.call("second", "c1")
+	if got := s.state.WaitsFor(s.wantState("first", Queued)); !strings.Contains(got, "loop l") {
+		t.Errorf("the task waits for %q", got)
+	}
+	s.runToEnd()
+	s.wantLog("c1", strings.Replace(logAfter(9), "m5", "m5 first second", 1))
+	if x := s.loop(); x.Losses != 0 {
+		t.Errorf("the loop is %+v", x)
+	}
+}
+
+// A handler can write to a namespace that it has not announced, if that line is empty.
+func TestTransactionCannotWriteUnderADraft(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(9, false))
+	s.runToRound(5)
+	s.do(s.run(s.heads()[0]))
+	s.do(&Submit{ID: "tx", Kind: Run, Options: &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "other"}}}}})
+	tx := s.wantState("tx", Running)
+	s.do(&Complete{Task: tx.ID, Attempt: tx.Attempt, Worker: tx.Worker, Incarnation: tx.Incarnation, Status: Success,
+		Access: &Access{Writes: []Write{{Namespace: "c0", Delta: logDelta("overwritten")}}}})
+	s.wantState("tx", Queued)
+	s.wantRounds(Running, 1)
+}
+
+func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(1)
+		s.runIn("c0", "c1", "c2", "c0")
+		s.call("slow", "c0")
+		s.runIn("c1", "c2") // round 1 ends while that task runs
+		s.runToEnd()
+		s.wantLog("c0", strings.Replace(logAfter(9), "m1", "m1 slow", 1))
+		s.wantLosses(0, "")
+	})
+}
+
+func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.do(&OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &Submit{Kind: Run, Body: []byte("k")}})
+		s.runIn("c0")
+		s.do(stretchedLoop(9, false))
+		for range 3 { // the cells and messages of round 1, and the cells of round 2, which are in a stretch
+			s.runIn(trio...)
+		}
+		s.runIn("slow") // the other loop could begin a stretch now
+		s.runToEnd()
+		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
+		s.wantLosses(0, "")
+		if x := s.state.StepInfo("k", nil); x.State != Succeeded || x.Losses != 0 {
+			t.Errorf("the other loop is %+v", x)
+		}
+	})
+}
+
+// readMembers submits a transaction that only reads c0 and c2.
+func (s *stretchScene) readMembers() {
+	s.t.Helper()
+	s.do(&Submit{ID: "reader", Kind: Run, Options: &TaskOptions{Sharing: importing([]string{"c0", "c2"}, nil)}})
+}
+
+func TestTransactionNeverReadsHalfAStore(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToHalfAppliedStore()
+		s.readMembers()
+		s.runUntil(func(*StepInfo) bool { return s.state.Task("reader").State == Running })
+		s.wantState("reader", Running) // its assignment has the items of this moment
+		s.wantLog("c0", logAfter(9))
+		s.wantLog("c2", logAfter(9))
+	})
+}
+
+func TestTransactionReadsTheLastStoreDuringAStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.readMembers()
+		s.wantState("reader", Running)
+		s.wantRounds(Running, 1)
+	})
+}
+
+// foldInto runs a job with one result, whose fold enters the line of a namespace at once.
+func (s *stretchScene) foldInto(namespace string) {
+	s.t.Helper()
+	s.do(&OpenJob{ID: "j", Fold: namespace})
+	s.do(&Submit{ID: "input", Job: "j", Kind: Run})
+	s.end("input", Success)
+}
+
+func TestFoldInAMemberLosesTheStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.runIn("c1") // its line is empty now
+		s.foldInto("c1")
+		s.runToEnd()
+		s.wantLog("c1", strings.Replace(logAfter(9), "m1", "m1 fold", 1))
+		s.wantLosses(1, "needed namespace c1 at once")
+	})
+}
+
+func TestFoldInAMemberCompletesADecidedStore(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToHalfAppliedStore()
+		s.foldInto("c2")
+		s.runToEnd()
+		s.wantLog("c1", logAfter(9))
+		s.wantLog("c2", logAfter(9)+" fold")
+		s.wantLosses(0, "")
+	})
+}
+
+// deployTo deploys the program of loopOfMethods. The message of round 5 calls the method "m5".
+func (s *stretchScene) deployTo(pattern string) {
+	s.t.Helper()
+	s.state.Step(uploadOf("v1"))
+	s.do(deployCommand(pattern, "v1", 0, strings.Fields("A.Step m1 m2 m3 m4 m5 m6 m7 m8 m9")...))
+}
+
+// Each commit after a deployment must come from its code, and the drafts are older.
+func TestDeploymentOfAMemberLosesTheStretch(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(s.loopOfMethods(9))
+		s.runToRound(5)
+		s.deployTo("other*")
+		s.wantLosses(0, "")
+		s.deployTo("c1")
+		s.runUntil(func(x *StepInfo) bool { return x.Done > 1 })
+		s.wantRounds(Running, 2)
+		s.wantLosses(1, "a deployment has taken over")
+		s.wantSuccess()
+	})
+}
+
+func TestRoundsAreOrdinaryWhileAMemberHasADeployment(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.deployTo("c1")
+		s.beginInRound(5)
+		s.wantRounds(Running, 4)
+		if got := s.loop().StoresBecause; !strings.Contains(got, "has a deployment") {
+			t.Errorf("the loop stores because %q", got)
+		}
+	})
+}
+
+func TestRemovedLoopReleasesItsMembers(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"}) // only a loop at rest can be removed
+		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.restartWorker()
+		s.call("later", "c1")
+		s.runToEnd()
+		s.wantLog("c1", logAfter(1)+" later")
+	})
+}
+
+func TestMemberWithoutVariablesLastsAsLongAsItsStretch(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		loop := stretchedLoop(3, false)
+		loop.ID, loop.Group = "k", []string{"empty"}
+		s.do(loop)
+		for range 3 + 1 { // the rounds and the store
+			c := s.reportIn("empty")
+			c.Delta = Delta{}
+			s.do(c)
+		}
+		if x := s.state.StepInfo("k", nil); x.State != Succeeded || s.state.Namespace("empty") != nil {
+			t.Errorf("the loop is %+v, and its member is %+v", x, s.state.Namespace("empty"))
+		}
+	})
+}

@@ -1,0 +1,254 @@
+package scheduler
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"farm/internal/dev/seeds"
+)
+
+// The worker compares the stretch and the count too. This is the second check.
+func TestStoreOfAnotherDraftIsALoss(t *testing.T) {
+	forEachCase(t, map[string]func(c *Complete, earlierStretch uint64){
+		"an earlier stretch with the right count": func(c *Complete, earlier uint64) { c.Stretch = earlier },
+		"the right stretch with a task too many":  func(c *Complete, _ uint64) { c.Draft++ },
+	}, func(_ *testing.T, s *stretchScene, spoil func(*Complete, uint64)) {
+		s.beginInRound(5)
+		earlier := s.state.DraftOf(s.state.Head("c0")).Stretch
+		s.wait(interval)
+		s.runToRound(9)
+		s.runToStore()
+		s.runIn("c0", "c1")
+		c := s.reportIn("c2")
+		c.Delta = logDelta("outdated")
+		spoil(c, earlier)
+		s.state.Step(c)
+		s.wantRounds(Running, 5)
+		s.wantLosses(1, "outdated variables of namespace c2")
+		s.wantSuccess()
+	})
+}
+
+func TestFaultOfTheWorkerIsALoss(t *testing.T) {
+	forEachCase(t, map[string]Status{
+		"draft lost": DraftLost, "unfit": Unfit, "disturbed": Disturbed, "elsewhere": Elsewhere,
+	}, func(_ *testing.T, s *stretchScene, status Status) {
+		s.beginInRound(5)
+		c := s.reportIn("c1")
+		c.Status, c.Cause = status, "no memory"
+		s.state.Step(c)
+		s.wantRepetition("worker w has lost the variables of namespace c1: no memory")
+	})
+}
+
+func TestDrainOfAHolderIsALoss(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(s.worker("other"))
+		s.do(&DrainWorker{Worker: "w", Drain: true})
+		s.runIn(trio...)
+		s.wantRepetition("takes no more tasks")
+	})
+}
+
+func TestStoreEndsTheLossesInARow(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(2)
+		s.loseStretches(3)
+		if x := s.loop(); x.LossesInRow != 3 {
+			t.Errorf("before the store, the loop is %+v", x)
+		}
+		s.wantSuccess()
+		if x := s.loop(); x.LossesInRow != 0 || x.Losses != 3 {
+			t.Errorf("after the store, the loop is %+v", x)
+		}
+	})
+}
+
+func TestLateReportDoesNotDisturbTheRepeatedRound(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		late := s.reportIn("c1")
+		s.loseDraft()
+		s.runToRound(5)
+		s.refused(late, Stale, "is not the current one")
+		s.wantSuccess()
+		s.wantLosses(1, "killed")
+	})
+}
+
+func TestLossLeavesNoResultOfADroppedRound(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.runIn("c1")
+		s.loseDraft()
+		for _, task := range s.state.Finished("", "", 100) {
+			if strings.HasPrefix(task.ID, "l/") && !strings.HasPrefix(task.ID, "l/r1-") {
+				t.Errorf("%s is kept", task.ID)
+			}
+		}
+	})
+}
+
+// The tasks that wait for their removal must not run on the committed variables meanwhile.
+func TestLostStretchIsDroppedInPortions(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.nextEntry()
+		s.loseDraft()
+		for left := len(trio) - 1; left >= 0; left-- {
+			if x := s.loop(); x.Cells != left || x.State != Running || len(s.state.Assigned("w")) > 0 {
+				t.Fatalf("the loop is %+v, want %d cells that do not run", x, left)
+			}
+			s.reload()
+			s.nextEntry()
+		}
+		s.wantRepetition("killed")
+	})
+}
+
+// A worker that ends a task itself, for example at its timeout, need not name the draft.
+func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		c := asFailure(s.reportIn("c1"))
+		c.Stretch, c.Draft = 0, 0
+		s.do(c)
+		s.wantRounds(Failed, 1)
+		s.wantLosses(0, "")
+	})
+}
+
+func TestFailureAfterARepairIsAnOrdinaryOne(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.do(stretchedLoop(9, false))
+		s.do(&Retry{ID: s.failInRound(5).ID})
+		failed := s.failInRound(2)
+		s.runToEnd()
+		if x := s.loop(); x.State != Failed || x.FailedRound != 0 {
+			t.Errorf("the loop is %+v, want a failure that has dropped nothing", x)
+		}
+		s.do(&Retry{ID: failed.ID})
+		s.wantSuccess()
+	})
+}
+
+func TestRetriesDoNotRepeatAFinalFailure(t *testing.T) {
+	forEachCase(t, map[string]func(*stretchScene, *Complete){
+		"the user has cancelled the task": func(s *stretchScene, c *Complete) { s.do(&Cancel{ID: c.Task}) },
+		"the report is refused":           func(_ *stretchScene, c *Complete) { c.Outcome = make([]byte, MaxOutcome+1) },
+	}, func(_ *testing.T, s *stretchScene, makeFinal func(*stretchScene, *Complete)) {
+		loop := stretchedLoop(9, false)
+		loop.Task.Retries = 3
+		s.do(loop)
+		s.runToRound(5)
+		c := asFailure(s.reportIn("c1"))
+		makeFinal(s, c)
+		s.do(c)
+		s.wantRounds(Failed, 1)
+	})
+}
+
+func TestFailureDropsTheStretch(t *testing.T) {
+	for name, repair := range map[string]func(id string) Command{
+		"retry":  func(id string) Command { return &Retry{ID: id} },
+		"resume": func(string) Command { return stretchedLoop(9, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStretchScene(t)
+			s.do(stretchedLoop(9, false))
+			failed := s.failInRound(7)
+			s.do(&ChangeStep{ID: "l", Change: StopStep})
+			s.wantRounds(Failed, 1)
+			x := s.state.StepDetails("l", nil)
+			if x.FailedRound != 7 || len(x.Failed) != 1 || x.Failed[0].ID != failed.ID {
+				t.Fatalf("the loop is %+v", x)
+			}
+			s.wantState(x.CellIDs[0], Succeeded) // the results belong to the stored round
+			if _, loops := s.state.StepsIn("c0"); len(loops) != 1 || x.CellIDs[1] != failed.ID {
+				t.Errorf("readers learn of the loops %q, and the cells are %q", loops, x.CellIDs)
+			}
+			s.do(repair(failed.ID))
+			s.do(stretchedLoop(9, false))
+			s.runToEnd()
+			s.wantRounds(Succeeded, 9)
+		})
+	}
+}
+
+// The repeated rounds would send the message again, so its removal must not seem to work.
+func TestMessageOfADroppedStretchIsNotSkipped(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(9, false))
+	s.runToRound(4)
+	for _, cell := range s.heads() {
+		s.do(s.run(cell))
+	}
+	message := s.failInRound(4)
+	s.refused(&PurgeTask{ID: message.ID}, Conflict, "without --store-every")
+	s.refused(&ChangeStep{ID: message.ID, Change: SkipMessage}, Conflict, "without --store-every")
+	s.wantRounds(Failed, 1)
+}
+
+func TestRetriesRepeatTheStretch(t *testing.T) {
+	s := newStretchScene(t)
+	c := stretchedLoop(9, false)
+	c.Task.Retries = 1
+	s.do(c)
+	s.failInRound(6)
+	s.failInRound(7)
+	if x := s.loop(); x.State != Running || x.Losses != 2 || !strings.Contains(x.LastLoss, "panic: x") {
+		t.Fatalf("the loop is %+v", x)
+	}
+	s.failInRound(7)
+	s.wantRounds(Failed, 3)
+}
+
+// Whatever is lost, the namespaces show one round between two stretches, and the loop ends.
+func TestLossesChangeNoResult(t *testing.T) {
+	const rounds = 25
+	for seed := range seeds.Range(30, 300) {
+		rnd := rand.New(rand.NewPCG(seed, 1))
+		s := newStretchScene(t)
+		if seed%2 == 0 {
+			s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n1"})
+		}
+		s.do(stretchedLoop(rounds, false))
+		for i := 0; s.loop().State == Running; i++ {
+			if i == 100_000 {
+				t.Fatalf("seed %d: the loop does not end: %+v", seed, s.loop())
+			}
+			s.disturb(rnd)
+			if x := s.state.steps.open["l"]; x != nil && x.stretch.canBeLost() {
+				s.wantRounds(Running, x.done)
+			}
+		}
+		s.wantRounds(Succeeded, rounds)
+		if err := CheckInvariants(s.state); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
+// disturb lets one thing happen, which is usually the report of a task.
+func (s *stretchScene) disturb(rnd *rand.Rand) {
+	list := s.heads()
+	switch choice := rnd.IntN(100); {
+	case choice < 1:
+		s.restartWorker()
+	case choice < 2:
+		delete(s.drafts, trio[rnd.IntN(len(trio))])
+	case choice < 10:
+		s.reload()
+	case choice < 30 || len(list) == 0:
+		s.wait(rnd.Int64N(4 * second))
+	case choice < 31: // the task runs, but its report is lost
+		t := list[rnd.IntN(len(list))]
+		s.run(t)
+		s.do(&Return{Worker: t.Worker, Incarnation: t.Incarnation, Attempts: []AttemptRef{{t.ID, t.Attempt}}})
+	default:
+		s.state.Step(s.run(list[rnd.IntN(len(list))]))
+	}
+}

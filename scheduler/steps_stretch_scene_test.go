@@ -1,0 +1,288 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/work/kinds"
+)
+
+// Each rule of stretches has a test, in the test file beside the file of that rule. Most tests begin
+// with onEachLevel, let the loop "l" run into a stretch, cause one event, and compare the logs of the
+// members with those of a loop without stretches. Round 1 is ordinary, so a loss in the first stretch
+// leaves one stored round. testdata/stretches.txt shows the commands of such a loop one by one.
+
+// stretchScene is a scene whose worker keeps drafts. Each cell of the loop "l" appends its round to
+// the log of its namespace, and sends that round to the next namespace. Any other task appends its body.
+type stretchScene struct {
+	*scene
+	drafts      map[string]keptDraft // by namespace
+	incarnation uint64
+	sendsTo     string // each cell also sends to this namespace, unless it is empty
+}
+
+type keptDraft struct {
+	stretch, epoch, count uint64
+	log                   string
+}
+
+// interval is the StoreEvery of stretchedLoop. The clock of a scene moves only when a test waits.
+const interval = 60 * second
+
+// onEachLevel runs a test at each feature level that has stretches. If a level changes a rule, the
+// test of that rule chooses its expectation by s.state.Level.
+func onEachLevel(t *testing.T, test func(*testing.T, *stretchScene)) {
+	for level := uint64(storedStretches); level <= NewestLevel; level++ {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			s := newStretchSceneOfLevel(t, level)
+			test(t, s)
+			if err := CheckInvariants(s.state); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// forEachCase is onEachLevel for each row of a table.
+func forEachCase[T any](t *testing.T, cases map[string]T, test func(*testing.T, *stretchScene, T)) {
+	for name, x := range cases {
+		t.Run(name, func(t *testing.T) {
+			onEachLevel(t, func(t *testing.T, s *stretchScene) { test(t, s, x) })
+		})
+	}
+}
+
+func newStretchScene(t *testing.T) *stretchScene { return newStretchSceneOfLevel(t, storedStretches) }
+
+func newStretchSceneOfLevel(t *testing.T, level uint64) *stretchScene {
+	s := &stretchScene{scene: newSceneOfLevel(t, level), incarnation: 2}
+	s.restartWorker()
+	return s
+}
+
+// worker returns the registration of a worker that can run everything that these tests submit.
+func (s *stretchScene) worker(id string) *WorkerUp {
+	c := &WorkerUp{Worker: id, Node: id, Incarnation: s.incarnation, Slots: 8}
+	c.Has = []string{"arch:amd64", "kind:program", "label:disk=ssd"}
+	for level := uint64(recordedSteps); level <= s.state.Level; level++ {
+		c.Has = append(c.Has, fmt.Sprint("level:", level))
+	}
+	slices.Sort(c.Has)
+	c.Offer.CPUs = 16
+	return c
+}
+
+func (s *stretchScene) restartWorker() {
+	s.incarnation++
+	s.drafts = map[string]keptDraft{}
+	s.do(s.worker("w"))
+}
+
+func stretchedLoop(rounds uint64, resume bool) *OpenStep {
+	c := loopOf(rounds, resume)
+	c.StoreEvery = interval
+	return c
+}
+
+// loopOfMethods is stretchedLoop with methods of the program "v1", which it uploads.
+func (s *stretchScene) loopOfMethods(rounds uint64) *OpenStep {
+	s.do(uploadOf("v1"))
+	c := stretchedLoop(rounds, false)
+	c.Task = methodCall("", "", "A.Step", "v1")
+	return c
+}
+
+// beginInRound begins a loop of nine rounds, and runs it until the cells of a round are assigned.
+func (s *stretchScene) beginInRound(round uint64) {
+	s.t.Helper()
+	s.do(stretchedLoop(9, false))
+	s.runToRound(round)
+}
+
+// logAfter returns the log of each member after some rounds.
+func logAfter(rounds uint64) string {
+	log := ">"
+	for round := range rounds {
+		log += fmt.Sprintf(" %d m%[1]d", round+1)
+	}
+	return log
+}
+
+// run returns the report of a task.
+func (s *stretchScene) run(t *TaskRecord) *Complete {
+	c := s.logReport(t.ID)
+	d, kept := s.state.DraftOf(t), s.drafts[t.Namespace]
+	if d.Count == 0 {
+		kept = keptDraft{stretch: d.Stretch, epoch: t.Epoch, log: s.logOf(t.Namespace)}
+	}
+	if kept.stretch != d.Stretch || kept.epoch != t.Epoch || kept.count != d.Count {
+		c.Status, c.Delta = DraftLost, Delta{}
+		return c
+	}
+	switch round, position, _ := s.state.RoundOf(t); {
+	case d.Stores:
+	case t.isCell() && strings.HasPrefix(t.ID, "l/"):
+		kept.log += fmt.Sprint(" ", round)
+		for _, name := range strings.Fields(trio[(position+1)%len(trio)] + " " + s.sendsTo) {
+			c.Submits = append(c.Submits, messageOf(t, name, fmt.Sprint("m", round)))
+		}
+	case t.FoldOf != "":
+		kept.log += " fold"
+	case t.callsMethod():
+		kept.log += " " + kinds.CallIn(t.Body)
+	default:
+		kept.log += " " + string(t.Body)
+	}
+	c.Stretch, c.Draft, c.Delta = d.Stretch, d.Count, logDelta(kept.log)
+	if d.Stretch != 0 && !d.Stores {
+		c.Delta = Delta{}
+	}
+	kept.count++
+	s.drafts[t.Namespace] = kept
+	return c
+}
+
+// messageOf returns a message of the same kind as its sender, which appends a word to the receiver's log.
+func messageOf(sender *TaskRecord, receiver, word string) *Submit {
+	id := sender.ID + "/" + receiver
+	if sender.callsMethod() {
+		return methodCall(id, receiver, word, "")
+	}
+	return &Submit{ID: id, Namespace: receiver, Kind: Run, Body: []byte(word)}
+}
+
+// reportIn returns the report of the first task of a namespace, for a test to change and apply.
+func (s *stretchScene) reportIn(namespace string) *Complete {
+	s.t.Helper()
+	t := s.state.Head(namespace)
+	if t == nil {
+		s.t.Fatalf("%s has no task, and the loop is %+v", namespace, s.loop())
+	}
+	return s.run(t)
+}
+
+// runIn lets the first task of each namespace succeed, all in the same log entry.
+func (s *stretchScene) runIn(namespaces ...string) {
+	s.t.Helper()
+	for _, name := range namespaces {
+		s.do(s.reportIn(name))
+	}
+}
+
+func (s *stretchScene) loop() *StepInfo { return s.state.StepInfo("l", nil) }
+
+// runUntil runs tasks until a condition holds, or nothing is left to do at the present time.
+// It loads the state again after each report.
+func (s *stretchScene) runUntil(holds func(*StepInfo) bool) {
+	s.t.Helper()
+	for range 2000 {
+		list, next := s.heads(), s.state.NextDeadline()
+		switch {
+		case holds(s.loop()):
+			return
+		case len(list) > 0:
+			s.state.Step(s.run(list[0]))
+			s.reload()
+		case next != 0 && next <= s.now:
+			s.nextEntry()
+		default:
+			return
+		}
+	}
+	s.t.Fatalf("the loop does not come to rest: %+v", s.loop())
+}
+
+// nextEntry begins a log entry, which has new portions.
+func (s *stretchScene) nextEntry() { s.wait(0) }
+
+func (s *stretchScene) runToRound(round uint64) {
+	s.t.Helper()
+	s.runUntil(func(x *StepInfo) bool { return x.RunningRound == round })
+}
+
+// runToStore runs tasks until a store begins.
+func (s *stretchScene) runToStore() {
+	s.t.Helper()
+	s.runUntil(func(x *StepInfo) bool { return x.Storing })
+}
+
+func (s *stretchScene) runToEnd() {
+	s.t.Helper()
+	s.runUntil(func(*StepInfo) bool { return false })
+}
+
+// runToHalfAppliedStore runs the loop until its store is decided, but only c0 shows it. Each member
+// reports as many bytes as one entry applies.
+func (s *stretchScene) runToHalfAppliedStore() {
+	s.t.Helper()
+	large := Item{Key: "v/state", Value: make([]byte, storePortions*s.smallPortion())}
+	s.runToStore()
+	for _, name := range trio {
+		c := s.reportIn(name)
+		c.Delta.Put = append(c.Delta.Put, large)
+		s.do(c)
+	}
+	s.wantLog("c0", logAfter(s.loop().RunningRound))
+	s.wantLog("c1", logAfter(s.loop().Done))
+}
+
+// asFailure turns a report into that of a task that has panicked.
+func asFailure(c *Complete) *Complete {
+	c.Status, c.Delta, c.Cause = Failure, Delta{}, "panic: x"
+	return c
+}
+
+func (s *stretchScene) failInRound(round uint64) *TaskRecord {
+	s.t.Helper()
+	s.runToRound(round)
+	failed := s.heads()[1]
+	s.state.Step(asFailure(s.run(failed)))
+	s.reload()
+	return failed
+}
+
+// loseDraft lets the worker report that it lacks the draft of c0.
+func (s *stretchScene) loseDraft() {
+	s.t.Helper()
+	c := s.reportIn("c0")
+	c.Status, c.Delta, c.Cause = DraftLost, Delta{}, "killed"
+	s.refused(c, Stale, "is lost")
+}
+
+// wantRounds checks the state of the loop, and that all members show exactly its stored rounds.
+func (s *stretchScene) wantRounds(state TaskState, done uint64) {
+	s.t.Helper()
+	if x := s.loop(); x.State != state || x.Done != done {
+		s.t.Fatalf("the loop is %+v, want %s after %d rounds", x, state, done)
+	}
+	for _, name := range trio {
+		s.wantLog(name, logAfter(done))
+	}
+}
+
+// wantLosses checks the number of losses, and a part of the cause of the last loss.
+func (s *stretchScene) wantLosses(count uint64, cause string) {
+	s.t.Helper()
+	if x := s.loop(); x.Losses != count || !strings.Contains(x.LastLoss, cause) {
+		s.t.Fatalf("the loop has %d losses, the last because %q; want %d because %q", x.Losses, x.LastLoss, count, cause)
+	}
+}
+
+// wantRepetition checks that the first stretch is lost for a cause, and that the loop still ends
+// with the right result.
+func (s *stretchScene) wantRepetition(cause string) {
+	s.t.Helper()
+	s.wantLosses(1, cause)
+	s.wantRounds(Running, 1)
+	s.wantSuccess()
+	s.wantLosses(1, cause)
+}
+
+// wantSuccess runs the loop to its end, and checks its result.
+func (s *stretchScene) wantSuccess() {
+	s.t.Helper()
+	s.runToEnd()
+	s.wantRounds(Succeeded, s.loop().Rounds)
+}

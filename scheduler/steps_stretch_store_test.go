@@ -1,0 +1,181 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+func TestStretchMakesOneVersion(t *testing.T) {
+	s := newStretchScene(t)
+	s.do(stretchedLoop(9, false))
+	s.runToRound(8)
+	s.wantRounds(Running, 1)
+	before := s.state.Namespace("c0").Version
+	s.runUntil(func(x *StepInfo) bool { return x.Storing && x.Cells == 1 })
+	s.wantRounds(Running, 1)
+	s.runToEnd()
+	s.wantRounds(Succeeded, 9)
+	if got := s.state.Namespace("c0").Version - before; got != 1 {
+		t.Errorf("eight rounds have made %d versions", got)
+	}
+	if got := len(s.state.Finished("", "", 100)); got != 2*len(trio) {
+		t.Errorf("%d tasks are kept, want the sets and the last cells", got)
+	}
+	s.do(&ChangeStep{ID: "l", Change: UndoStep})
+	s.do(&Submit{ID: "undo", Namespace: "c0", Kind: Restore, Body: UndoBody("l")})
+	s.wantLog("c0", ">")
+}
+
+func TestStoreBetweenTwoWavesCountsOnlyCompleteRounds(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.sendsTo = "outside"
+		s.runToStore()
+		s.runIn(trio...)
+		s.wantLog("c0", logAfter(4)+" 5")
+		if x := s.loop(); x.Done != 4 {
+			t.Errorf("the loop is %+v, want four stored rounds", x)
+		}
+	})
+}
+
+// storeLargeValue lets c0 report its draft, with a value in a chunk that nothing else uses.
+func (s *stretchScene) storeLargeValue(value string) {
+	s.t.Helper()
+	s.do(uploadOf(value))
+	c := s.reportIn("c0")
+	c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Manifest: manifestOf(value)})
+	s.do(c)
+}
+
+func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToStore()
+		s.storeLargeValue("large")
+		s.do(uploadOf("unused"))
+		s.wait(UploadLease + second)
+		if s.state.Part(uploadOf("unused").Hash) != nil {
+			t.Fatal("unused chunks have not expired")
+		}
+		if s.state.Part(uploadOf("large").Hash) == nil {
+			t.Fatal("the chunk of the store has expired")
+		}
+		s.wantSuccess()
+		if got, _ := s.state.Item("c0", "v/state"); string(got) != "large" {
+			t.Errorf("the value is %q", got)
+		}
+	})
+}
+
+func TestLostStoreFreesItsChunks(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToStore()
+		s.storeLargeValue("large")
+		s.restartWorker()
+		s.wantRepetition("")
+		s.wait(UploadLease + second)
+		if s.state.Part(uploadOf("large").Hash) != nil {
+			t.Error("the chunk stays")
+		}
+	})
+}
+
+func TestStoreThatFailsItsChecksIsALoss(t *testing.T) {
+	type row struct {
+		change func(*Complete)
+		cause  string
+	}
+	var tooMany []Item // together with the log
+	for i := range MaxItems {
+		tooMany = append(tooMany, Item{Key: fmt.Sprintf("v/x%06d", i), Value: []byte{1}})
+	}
+	forEachCase(t, map[string]row{
+		"the namespace is at its limit": {func(c *Complete) { c.Delta.Put = slices.Concat(c.Delta.Put, tooMany) }, "the limit is"},
+		"a value cannot be encoded":     {func(c *Complete) { asFailure(c) }, "c2 could not be stored: panic: x"},
+	}, func(_ *testing.T, s *stretchScene, x row) {
+		s.beginInRound(9)
+		s.runToStore()
+		s.runIn("c0", "c1")
+		c := s.reportIn("c2")
+		x.change(c)
+		s.state.Step(c)
+		s.wantRepetition(x.cause)
+	})
+}
+
+// The user has never submitted that task, so the loop does not wait for its repair.
+func TestCancelledStoreIsALoss(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToStore()
+		id := s.state.Head("c1").ID
+		s.do(&Cancel{ID: id})
+		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{id, 1}}})
+		s.wantRepetition("was cancelled")
+	})
+}
+
+// A stretch cannot wait for a repair, so the loop fails at its stored round.
+func TestRefusedTaskOfAStoreIsALoss(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.do(secureAtOnce)
+		s.do(&CreateToken{Grant: Grant{Name: "ann", Key: testKey("ann"), Role: RoleRun, Namespaces: allNames, Queues: allNames}})
+		token := TokenID("ann", testKey("ann"))
+		s.do(WithToken(token, stretchedLoop(9, false)))
+		s.runToRound(9)
+		s.runIn(trio...)
+		s.do(&RemoveToken{ID: token})
+		s.runToEnd()
+		s.wantRounds(Failed, 1)
+		s.wantLosses(1, "token")
+	})
+}
+
+func TestTasksOfAStoreComeInPortions(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.runToStore()
+		for want := 1; want <= len(trio); want++ {
+			if got := s.loop().Cells; got != want {
+				t.Fatalf("%d entries create %d tasks", want, got)
+			}
+			s.nextEntry()
+		}
+		s.wantSuccess()
+	})
+}
+
+func TestLargeStoreIsAppliedInPortions(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToHalfAppliedStore()
+		s.reload()
+		s.nextEntry()
+		s.wantLog("c1", logAfter(9))
+		s.wantLog("c2", logAfter(1))
+		if x := s.loop(); !x.Storing || x.Done != 1 {
+			t.Errorf("the loop is %+v", x)
+		}
+		s.wantSuccess()
+	})
+}
+
+func TestDecidedStoreCannotBeLost(t *testing.T) {
+	forEachCase(t, map[string]func(*stretchScene){
+		"the worker restarts": (*stretchScene).restartWorker,
+		"a deployment comes":  func(s *stretchScene) { s.deployTo("c*") },
+		"the user removes the loop": func(s *stretchScene) {
+			s.refused(&ChangeStep{ID: "l", Change: RemoveStep}, Conflict, "still runs")
+		},
+	}, func(_ *testing.T, s *stretchScene, event func(*stretchScene)) {
+		s.beginInRound(9)
+		s.runToHalfAppliedStore()
+		event(s)
+		s.wantSuccess()
+		s.wantLosses(0, "")
+	})
+}
