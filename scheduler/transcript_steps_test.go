@@ -5,12 +5,16 @@ import "fmt"
 // loopCommand returns the commands of a transcript for loops, or nil:
 //
 //	loop ID group=NS,NS rounds=N [resume]   begin or continue a loop
+//	       [every=SECONDS]                  with --store-every
 //	halt ID                                 stop it after its round
 //	rounds ID                               show its progress, see showRounds
+//	drafts NS ...                           show the drafts that the running tasks of namespaces continue
+//	complete ID [nodraft=CAUSE]             the worker lacks the draft; by default it names the assigned one
 func (p *player) loopCommand(id string) Command {
 	switch f := p.f; f.words[0] {
 	case "loop":
-		return &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"), Task: &Submit{Kind: Run}}
+		return &OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
+			StoreEvery: f.number("every", 0) * second, Task: &Submit{Kind: Run}}
 	case "halt":
 		return &ChangeStep{ID: id, Change: StopStep}
 	}
@@ -20,8 +24,43 @@ func (p *player) loopCommand(id string) Command {
 func (p *player) showRounds() []string {
 	x := p.s.StepDetails(p.f.words[1], nil)
 	out := []string{fmt.Sprintf("%s after %d of %d rounds, with %d cells, %d messages and %d failures", x.State, x.Done, x.Rounds, x.Cells, x.Messages, x.Failures)}
+	if x.StoreEvery != 0 {
+		out = append(out, fmt.Sprintf("newest round %d, storing %t, %d losses", x.RunningRound, x.Storing, x.Losses))
+	}
+	if x.LossesInRow > 0 {
+		out = append(out, "last loss: "+x.LastLoss)
+	}
+	if x.FailedRound != 0 {
+		out = append(out, fmt.Sprintf("a failure in round %d has dropped the stretch", x.FailedRound))
+	}
 	if x.Overwrites != "" {
 		out = append(out, "overwritten: "+x.Overwrites)
 	}
 	return out
+}
+
+func (p *player) showDrafts() (out []string) {
+	for _, name := range p.f.words[1:] {
+		t := p.s.Head(name)
+		switch d := p.s.DraftOf(t); {
+		case d.Stretch == 0:
+			out = append(out, t.ID+" runs on the committed items")
+		case d.Stores:
+			out = append(out, fmt.Sprintf("%s stores stretch %d after %d tasks", t.ID, d.Stretch, d.Count))
+		default:
+			out = append(out, fmt.Sprintf("%s runs in stretch %d after %d tasks", t.ID, d.Stretch, d.Count))
+		}
+	}
+	return out
+}
+
+// addDraft lets a report name the draft of its task, or the loss of that draft.
+func (p *player) addDraft(c *Complete) {
+	if t := p.s.Task(c.Task); t != nil && t.State == Running {
+		d := p.s.DraftOf(t)
+		c.Stretch, c.Draft = d.Stretch, d.Count
+	}
+	if cause := p.f.text("nodraft", ""); cause != "" {
+		c.Status, c.Cause = DraftLost, cause
+	}
 }

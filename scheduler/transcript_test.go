@@ -240,6 +240,8 @@ func (p *player) do() (out []string) {
 		return p.versions()
 	case "rounds":
 		return p.showRounds()
+	case "drafts":
+		return p.showDrafts()
 	case "explain":
 		return p.explain()
 	case "reload":
@@ -471,6 +473,7 @@ func (p *player) complete(id string) Command {
 	}
 	p.addAccess(c)
 	p.addMessages(c)
+	p.addDraft(c)
 	for _, w := range f.list("submits") {
 		child, ns, _ := strings.Cut(w, ":")
 		child, job, _ := strings.Cut(child, "@")
