@@ -34,21 +34,38 @@ func newStretchTest(items ...*api.Item) *stretchTest {
 	return &stretchTest{Tracker: New(out, 1), out: out, load: &api.Load{Version: 1, Items: items}}
 }
 
-func (s *stretchTest) assign(stores bool) {
-	place := &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores}
-	s.Handle(assign(&api.Assign{Task: fmt.Sprint("t", s.tasks), Namespace: "n", Epoch: 1, Load: s.load, Step: place}), time.Time{})
+// assign assigns the next task of the stretch, and returns its ID.
+func (s *stretchTest) assign(stores bool) string {
+	id, place := fmt.Sprint("t", s.tasks), &api.StepPlace{Stretch: 7, Draft: s.tasks, Stores: stores}
+	s.Handle(assign(&api.Assign{Task: id, Namespace: "n", Epoch: 1, Load: s.load, Step: place}), time.Time{})
 	s.tasks++
 	s.load = nil
+	return id
+}
+
+// start assigns and starts the next task of the stretch.
+func (s *stretchTest) start() *Attempt {
+	s.assign(false)
+	a := s.Next()
+	s.Start(a, noExecution{}, time.Time{})
+	return a
+}
+
+func successOf(a *Attempt) Report {
+	return Report{Complete: &api.Complete{Task: a.Task, Attempt: 1, Ending: api.Ending_SUCCESS}}
+}
+
+// succeed ends a running task with the given changes.
+func (s *stretchTest) succeed(a *Attempt, d ItemDelta) {
+	r := successOf(a)
+	r.SetChanges(d, 0)
+	s.Finish(a, r, time.Time{})
 }
 
 // run lets a task succeed with the given changes, and settles it.
 func (s *stretchTest) run(d ItemDelta) {
-	s.assign(false)
-	a := s.Next()
-	s.Start(a, nil, time.Time{})
-	r := Report{Complete: &api.Complete{Task: a.Task, Attempt: 1, Ending: api.Ending_SUCCESS}}
-	r.SetChanges(d, 0)
-	s.Finish(a, r, time.Time{})
+	a := s.start()
+	s.succeed(a, d)
 	s.settle(a, 2)
 }
 
