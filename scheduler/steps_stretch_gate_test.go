@@ -41,6 +41,8 @@ func TestStretchDoesNotBeginBehindAnotherTask(t *testing.T) {
 		s.runIn("c0", "c1", "c2", "c0")
 		s.call("slow", "c0")
 		s.runIn("c1", "c2") // round 1 ends while that task runs
+		s.runIn("c1")
+		s.wantLog("c1", logAfter(1)+" 2") // so round 2 is an ordinary one
 		s.runToEnd()
 		s.wantLog("c0", strings.Replace(logAfter(9), "m1", "m1 slow", 1))
 		s.wantLosses(0, "")
@@ -52,10 +54,10 @@ func TestTwoLoopsNeverDraftTheSameMember(t *testing.T) {
 		s.do(&OpenStep{ID: "k", Group: []string{"c0", "slow"}, Rounds: 2, StoreEvery: interval, Task: &Submit{Kind: Run, Body: []byte("k")}})
 		s.runIn("c0")
 		s.do(stretchedLoop(9, false))
-		for range 3 { // the cells and messages of round 1, and the cells of round 2, which are in a stretch
-			s.runIn(trio...)
-		}
-		s.runIn("slow") // the other loop could begin a stretch now
+		s.runIn(trio...) // the cells of round 1
+		s.runIn(trio...) // its messages
+		s.runIn("c0")    // it has a draft now, and an empty line
+		s.runIn("slow")  // the other loop could begin a stretch
 		s.runToEnd()
 		s.wantLog("c0", strings.NewReplacer(">", "> k", "m2", "m2 k").Replace(logAfter(9)))
 		s.wantLosses(0, "")

@@ -109,6 +109,51 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	})
 }
 
+func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.loseDraft()
+		s.reload()
+		s.do(&SetMemory{})
+		s.nextEntry()
+		s.call("other", "c1")
+		s.runIn("c1", "c1") // the cell of round 2, and that task
+		s.wantLog("c1", logAfter(1)+" 2 other")
+	})
+}
+
+func TestReportedDraftsAreDroppedInPortions(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		large := logDelta(strings.Repeat("x", s.smallPortion()))
+		s.runToStore()
+		for _, name := range []string{"c1", "c2"} {
+			c := s.reportIn(name)
+			c.Delta = large
+			s.do(c)
+		}
+		s.loseDraft()
+		if x := s.loop(); x.RunningRound != 9 {
+			t.Errorf("one entry has dropped both drafts: %+v", x)
+		}
+		s.wantRepetition("killed")
+	})
+}
+
+// A user who sees the failure can resume at once.
+func TestLoopFailsOnlyWhenItsStretchIsDropped(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.runIn("c0", "c1")
+		s.do(asFailure(s.reportIn("c2")))
+		s.wantRounds(Running, 1)
+		s.runToEnd()
+		s.wantRounds(Failed, 1)
+	})
+}
+
 // A worker that ends a task itself, for example at its timeout, need not name the draft.
 func TestFailureWithoutADraftIsNoLoss(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {

@@ -40,11 +40,11 @@ func TestStoreBetweenTwoWavesCountsOnlyCompleteRounds(t *testing.T) {
 	})
 }
 
-// storeLargeValue lets c0 report its draft, with a value in a chunk that nothing else uses.
-func (s *stretchScene) storeLargeValue(value string) {
+// storeLargeValue lets a member report its draft, with a value in a chunk that nothing else uses.
+func (s *stretchScene) storeLargeValue(member, value string) {
 	s.t.Helper()
 	s.do(uploadOf(value))
-	c := s.reportIn("c0")
+	c := s.reportIn(member)
 	c.Delta.Put = append(c.Delta.Put, Item{Key: "v/state", Manifest: manifestOf(value)})
 	s.do(c)
 }
@@ -53,7 +53,7 @@ func TestReportedDraftKeepsItsChunksUntilTheLastReport(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(9)
 		s.runToStore()
-		s.storeLargeValue("large")
+		s.storeLargeValue("c0", "large")
 		s.do(uploadOf("unused"))
 		s.wait(UploadLease + second)
 		if s.state.Part(uploadOf("unused").Hash) != nil {
@@ -73,12 +73,29 @@ func TestLostStoreFreesItsChunks(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(9)
 		s.runToStore()
-		s.storeLargeValue("large")
+		s.storeLargeValue("c0", "large")
 		s.restartWorker()
 		s.wantRepetition("")
 		s.wait(UploadLease + second)
 		if s.state.Part(uploadOf("large").Hash) != nil {
 			t.Error("the chunk stays")
+		}
+	})
+}
+
+func TestLoopThatIsRemovedDuringAStoreFreesItsChunks(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToStore()
+		s.runIn("c0")
+		s.storeLargeValue("c2", "large")
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.do(&WorkerLost{Worker: "w", Incarnation: s.incarnation, Cause: "no heartbeat"})
+		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.runToEnd()
+		s.wait(UploadLease + second)
+		if s.loop() != nil || s.state.Part(uploadOf("large").Hash) != nil {
+			t.Errorf("the chunk or the loop stays: %+v", s.loop())
 		}
 	})
 }
@@ -115,6 +132,19 @@ func TestCancelledStoreIsALoss(t *testing.T) {
 		s.do(&Cancel{ID: id})
 		s.do(&Return{Worker: "w", Incarnation: s.incarnation, Attempts: []AttemptRef{{id, 1}}})
 		s.wantRepetition("was cancelled")
+	})
+}
+
+// That message waits behind the store, and is no part of it.
+func TestMessageThatIsCancelledDuringAStoreFailsTheLoop(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(5)
+		message := s.state.Head("c0").ID + "/outside"
+		s.sendsTo = "outside"
+		s.runToStore()
+		s.do(&Cancel{ID: message})
+		s.wantRounds(Failed, 1)
+		s.wantLosses(0, "")
 	})
 }
 

@@ -277,6 +277,20 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 	})
 }
 
+// Such a loop stores nothing about stretches, and a node that restarts must agree with the others.
+func TestLoopThatLosesTheFlagBeforeItsFirstStretchForgetsIt(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.deployTo("c1")
+		s.beginInRound(3)
+		s.do(loopOf(9, false))
+		before := s.loop().StretchInfo
+		s.reload()
+		if after := s.loop().StretchInfo; after != before {
+			t.Errorf("a restart turns %+v into %+v", before, after)
+		}
+	})
+}
+
 // A worker takes the arguments of a message from that cell.
 func TestAssignmentsInTheGroupNameTheCell(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 )
 
@@ -126,9 +127,9 @@ func TestTaskThatDoesNotSucceedSpoilsTheDraft(t *testing.T) {
 			if c := s.out.last; c.Stretch != 7 || c.Draft != 1 {
 				t.Errorf("the report does not name its draft: %v", c)
 			}
-			s.void(a)
 			a.Namespace.LoseDraft("a later cause")
 			s.assign(false)
+			s.void(a) // the next task has waited for the answer to a removal
 			s.wantLoss(t, "has not succeeded")
 		})
 	}
@@ -140,9 +141,49 @@ func TestDraftSurvivesANewLeader(t *testing.T) {
 	a := s.start()
 	s.succeed(a, setTo("drafted twice"))
 	s.void(a)
+	if a.Namespace.inUse() {
+		t.Error("the namespace still waits for the answer, so it could never leave the memory")
+	}
 	s.load = &api.Load{Version: 1, Items: []*api.Item{item("v/a", "committed")}}
 	s.assign(false)
 	s.wantRun(t, "drafted twice", 1)
+}
+
+func TestVoidedReportHoldsBackNoLaterOne(t *testing.T) {
+	s := newDraft()
+	first := s.start()
+	r := successOf(first)
+	r.Chunks = []chunk.Chunk{{Bytes: []byte("of a large result")}}
+	s.Finish(first, r, time.Time{})
+	second := s.start()
+	s.succeed(second, ItemDelta{})
+	if s.out.last.Task != "t0" {
+		t.Fatalf("the report of %s does not wait for the upload", s.out.last.Task)
+	}
+	s.void(first)
+	if s.out.last.Task != second.Task {
+		t.Errorf("the last report is %v", s.out.last)
+	}
+}
+
+// The stretch has begun on a change that the leader then refuses.
+func TestDraftIsLostWithAnUndoneTaskBeforeIt(t *testing.T) {
+	s := newStretchTest()
+	s.assignOrdinary(1, &api.Load{Version: 1})
+	ordinary := s.Next()
+	s.Start(ordinary, noExecution{}, time.Time{})
+	s.succeed(ordinary, setTo("refused"))
+	s.run(ItemDelta{Put: map[string][]byte{"v/b": []byte("copy of refused")}})
+	s.void(ordinary)
+	s.assign(false)
+	s.wantLoss(t, "undone a task before the stretch")
+}
+
+func TestNextStretchCanBeginBeforeTheAnswerToAStore(t *testing.T) {
+	s := newDraft()
+	s.reportStore()
+	s.Handle(assign(&api.Assign{Task: "next", Namespace: "n", Epoch: 1, Step: &api.StepPlace{Stretch: 8}}), time.Time{})
+	s.wantRun(t, "drafted", 2)
 }
 
 func TestTaskAfterAStoreContinuesItsVersion(t *testing.T) {
@@ -178,11 +219,13 @@ func TestDroppedStoreIsNoBaseForAnotherEpoch(t *testing.T) {
 
 func TestNewEpochStartsFromTheCommittedItems(t *testing.T) {
 	s := newDraft()
+	s.run(setTo("of a size")) // as long as "committed"
+	bytes := s.MemoryBytes
 	s.assign(false) // it still waits when the stretch is dropped
 	s.assignOrdinary(2, &api.Load{Version: 1, Items: []*api.Item{item("v/a", "committed")}})
 	s.wantRun(t, "committed", 1)
-	if s.Len() != 1 {
-		t.Errorf("the worker has %d attempts, want only the new one", s.Len())
+	if s.Len() != 1 || s.MemoryBytes != bytes {
+		t.Errorf("the worker has %d attempts and %d bytes, want 1 and %d", s.Len(), s.MemoryBytes, bytes)
 	}
 }
 
@@ -207,8 +250,17 @@ func TestTaskRunsOnlyInTheKeeper(t *testing.T) {
 	if c := s.out.last; c.Ending != api.Ending_SUCCESS || c.Draft != 1 {
 		t.Fatalf("in the keeper, the report is %v", c)
 	}
-	s.runKept("another process")
+	a, isReleased := s.start(), false
+	if !a.MayKeep() {
+		t.Error("the keeper must encode its changes")
+	}
+	r := successOf(a)
+	r.Process, r.Release = "another process", func() { isReleased = true }
+	s.Finish(a, r, time.Time{})
 	s.wantLoss(t, "has not run in the process")
+	if !isReleased {
+		t.Error("the files of the replaced report stay")
+	}
 }
 
 func TestKeeperEncodesItsChangesForTheStore(t *testing.T) {
