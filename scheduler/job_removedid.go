@@ -47,7 +47,7 @@ func (r *retentionStore) findForClient(c *Submit, level uint64) (existing, repla
 	if !r.yieldsID(t, level) {
 		return t, nil
 	}
-	j := r.live.jobs[c.Job]
+	j := r.live.jobs.open[c.Job]
 	takesTasks := j != nil && !j.Sealed
 	if c.Job == t.Job && !takesTasks {
 		return t, nil

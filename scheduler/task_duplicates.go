@@ -14,7 +14,7 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 		return false
 	}
 	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
-	repeats := startsInPeriod(t, c, s.moment()) && s.deployments.deployments.hasWorkOf(t, c)
+	repeats := startsInPeriod(t, c, s.moment()) && s.deployments.hasWorkOf(t, c)
 	return !repeats
 }
 
