@@ -22,3 +22,25 @@ func TestTimeoutOfAReadNeedsNoLeader(t *testing.T) {
 		}
 	})
 }
+
+// Release 0.9 has written these messages, and states no reason.
+func TestReadTellsAMissingMethodFromAMissingObjectOnOlderNodes(t *testing.T) {
+	for message, lacksMethod := range map[string]bool{
+		`namespace a has no deployment: use "farm deploy"`:                                          true,
+		`version 1 of the deployment a has no method A.B: "farm deployment show" lists the methods`: true,
+		"there is no object a": false,
+	} {
+		faketime.Test(t, func(t *testing.T) {
+			node := fake.Start(t, func(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
+				if c.GetStatus() != nil {
+					return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: 9}}}
+				}
+				return fake.Failure(api.Code_NOT_FOUND, message)
+			})
+			_, err := dialFake(t, Options{}, node).ReadObject(testContext(t), Task{Namespace: "a", Call: "A.B"})
+			if !errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoMethod) != lacksMethod {
+				t.Errorf("%v matches ErrNoMethod: %v", err, !lacksMethod)
+			}
+		})
+	}
+}

@@ -12,6 +12,8 @@ const (
 	uploadsFullSuffix   = "try again later"
 	unknownCallWords    = "unknown operation"
 	earlyUnknownCall    = "no operation this farm knows" // of the earliest nodes
+	noDeploymentSuffix  = `has no deployment: use "farm deploy"`
+	noMethodSuffix      = `"farm deployment show" lists the methods`
 )
 
 // MissingChunks returns the refusal of a request whose attachments the farm does not have.
@@ -30,6 +32,17 @@ func UploadsFull(detail string) *api.Error {
 // UnknownCall returns the refusal of a call whose operation the node does not know.
 func UnknownCall() *api.Error {
 	return &api.Error{Code: api.Code_INVALID, Reason: api.Reason_UNKNOWN_CALL, Message: unknownCallWords + ": the client may be newer than this farm"}
+}
+
+// ReasonOfRead is Reason for the refusal of a read, to which release 0.9 gives no reason. Other calls
+// use the same words, and have never had that reason.
+func ReasonOfRead(e *api.Error) api.Reason {
+	message := e.GetMessage()
+	namesNoMethod := strings.HasSuffix(message, noDeploymentSuffix) || strings.HasSuffix(message, noMethodSuffix)
+	if e.GetCode() == api.Code_NOT_FOUND && namesNoMethod {
+		return api.Reason_NO_METHOD
+	}
+	return Reason(e)
 }
 
 // Reason returns the reason of a refusal. It reads the message only if the node has stated none.

@@ -22,6 +22,7 @@ import (
 	"farm/internal/base/net/slowlink"
 	"farm/internal/base/text"
 	"farm/internal/credential"
+	"farm/internal/work/wording"
 )
 
 // session is one stream to a node.
@@ -407,6 +408,9 @@ func (c *Conn) read(s *session) error {
 				cl.waitForRoom(now)
 				c.enqueue(cl)
 				continue
+			}
+			if r.Error != nil && cl.msg.GetReadObject() != nil {
+				r.Error.Reason = wording.ReasonOfRead(r.Error)
 			}
 			if !cl.internal {
 				s.lastServed = now
