@@ -23,6 +23,7 @@ type Journal struct {
 	Warnings   []JournalEntry
 	FileBytes  uint64
 	LostRound  uint64 // files of the rounds up to this one can be missing
+	BeginsLate bool   // the first rounds have run below the level, or their journal has expired
 
 	Output                []JournalEntry
 	FirstEntry, NextEntry uint64 // numbers of the first entry that was read, and of the one after the last
@@ -45,9 +46,10 @@ func (s *State) Journal(id string, token *Token, q JournalQuery) *Journal {
 	}
 	j := s.steps.journals.find(x.serial)
 	if j == nil { // it has expired, or the level is too low
-		return &Journal{LostRound: x.done, LacksFiles: x.done > 0}
+		return &Journal{LostRound: x.done, LacksFiles: x.done > 0, BeginsLate: x.done > 0}
 	}
 	v := &Journal{Value: j.value.text, ValueRound: j.value.round, Warnings: j.warnings(), FileBytes: j.fileBytes, LostRound: j.lostRound}
+	v.BeginsLate = j.firstRound > 1
 	if q.Output {
 		j.readOutput(v, q)
 	}

@@ -26,6 +26,7 @@ type LoopFiles struct {
 	id, dir string
 	next    uint64                      // number of the first bundle that the folder may lack
 	sizes   map[string]map[string]int64 // of the written files, by namespace and name
+	last    uint64                      // round that saveLastRound has written completely
 }
 
 // LoopFiles returns a writer for the files of a loop. It makes no request.
@@ -51,7 +52,8 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 
 // Save writes the newest file of each name from the stored rounds, and does not wait for further
 // rounds. Each call writes only new files, so calls during the loop keep ahead of the farm's limit
-// for these files. Below feature level 10, Save writes nothing, and only sets MissingRound.
+// for these files. Of the rounds that have run below feature level 10, the farm has only the files
+// of the last one, and Save writes them when the loop has ended or stopped.
 func (f *LoopFiles) Save(ctx context.Context) error {
 	if f.dir == "" {
 		return fmt.Errorf("files of loop %s: %w: the name of the folder is empty", f.id, ErrInvalid)
@@ -61,23 +63,80 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if x.Journal == nil { // only the cells of the last round have their files
-			f.MissingRound = max(int(x.Done)-1, 0)
-			return nil
+		if x.Journal == nil {
+			f.MissingRound = int(x.Done)
+			return f.saveLastRound(ctx, x)
 		}
 		if x.Journal.LacksFiles {
 			f.MissingRound = int(x.FilesLostRound)
 		}
 		err = f.savePage(ctx, x.Journal)
+		// If the level has risen in the last round, the journal has only the cells that ended later.
+		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
 		case isGone && State(x.State) == Running: // the next call learns whether a later round has replaced the files
 			return nil
 		case err != nil:
 			return fmt.Errorf("files of loop %s: %w", f.id, err)
-		case !x.Journal.MoreFiles:
+		case x.Journal.MoreFiles:
+		case mayLackLastRound:
+			return f.saveLastRound(ctx, x)
+		default:
 			return nil
 		}
 	}
+}
+
+// isBetweenRounds reports whether the newest cells of a loop are those of its last completed round.
+func isBetweenRounds(x *api.Step) bool {
+	hasEnded := State(x.State) == Succeeded || State(x.State) == Cancelled
+	hasLaterCells := x.Cells > 0 || x.RunningRound > x.Done
+	return hasEnded && !x.Undone && x.Done > 0 && !hasLaterCells
+}
+
+// saveLastRound writes the files that the cells of a loop's last round hold themselves. If the farm
+// still has all these cells, that round does not count as missing.
+func (f *LoopFiles) saveLastRound(ctx context.Context, x *api.Step) (err error) {
+	if isBetweenRounds(x) && f.last != x.Done {
+		if err = f.saveCells(ctx); err != nil {
+			return fmt.Errorf("files of loop %s: %w", f.id, err)
+		}
+	}
+	if f.last > 0 && f.last == x.Done {
+		f.MissingRound = min(f.MissingRound, int(x.Done)-1)
+	}
+	return nil
+}
+
+func (f *LoopFiles) saveCells(ctx context.Context) error {
+	x, err := f.c.findLoop(ctx, f.id, true)
+	if err != nil || !isBetweenRounds(x) { // it can have continued meanwhile
+		return err
+	}
+	found := 0
+	for i, id := range x.Tasks {
+		cell, err := f.c.findTask(ctx, id)
+		if err != nil {
+			return err
+		}
+		if State(cell.GetState()) != Succeeded { // a loop is kept for longer than its cells
+			continue
+		}
+		found++
+		if cell.Files == nil {
+			continue
+		}
+		namespace := x.Namespaces[i]
+		list := []*api.LoopFiles{{Round: x.Done, Namespace: namespace, Files: cell.Files}}
+		count := func(entries []bundle.Entry) { f.count(namespace, entries) }
+		if err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), count); err != nil {
+			return err
+		}
+	}
+	if found == len(x.Namespaces) {
+		f.last = x.Done
+	}
+	return nil
 }
 
 // savePage writes the bundles of one answer, and advances next up to the first one that has failed.

@@ -16,6 +16,10 @@ import (
 // outputPoll is the interval at which LoopOutput asks a running loop for more.
 const outputPoll = 100 * time.Millisecond
 
+// missingOutput is the note for a gap in the output of a loop.
+const missingOutput = "some output is missing here, because farm keeps only the end of a loop's output, " +
+	"for a limited time, and from feature level 10 on"
+
 // LoopText is the output of a loop's task on one stream, or a note of farm about that output.
 type LoopText struct {
 	Round     int
@@ -54,7 +58,7 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 		}
 		page := x.GetJournal()
 		hasGap := page.GetFirstEntry() > q.FromEntry && q.LastEntries == 0
-		if hasGap && !yield(LoopText{Note: true, Text: "some output is missing here, because farm keeps only the end of a loop's output"}) {
+		if hasGap && !yield(LoopText{Note: true, Text: missingOutput}) {
 			return nil
 		}
 		for _, e := range page.GetOutput() {

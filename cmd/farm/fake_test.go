@@ -47,6 +47,9 @@ type fakeFarm struct {
 
 	stored map[string][]*api.Item // items of imported namespaces
 
+	answers func(*api.Call) *api.Reply // if not nil, it comes first; it returns nil for other calls
+	parts   fakeParts
+
 	watched map[string]bool // IDs of the tasks that a client watches
 }
 
@@ -61,6 +64,7 @@ func newFakeFarm(t *testing.T) *fakeFarm {
 	s := grpc.NewServer()
 	f.changed = make(chan struct{})
 	api.RegisterFarmServer(s, f)
+	api.RegisterPartsServer(s, &f.parts)
 	go s.Serve(l)
 	t.Cleanup(s.Stop)
 	return f
@@ -111,6 +115,11 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 	}
 	if f.version.Load() > 0 && (c.GetSubmit() != nil || c.GetRestore() != nil) {
 		f.version.Add(1)
+	}
+	if f.answers != nil {
+		if r := f.answers(c); r != nil {
+			return r
+		}
 	}
 	switch op := c.Op.(type) {
 	case *api.Call_Status:

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"os"
 	"path/filepath"
 	"strings"
 )
@@ -59,13 +58,7 @@ func (f loopFarm) deliversItsFiles() {
 	out := f.TempDir()
 	wantFiles := func(folder, want string) {
 		f.Helper()
-		var got []string
-		names, _ := filepath.Glob(filepath.Join(out, folder, "*"))
-		for _, name := range names {
-			content, _ := os.ReadFile(name)
-			got = append(got, filepath.Base(name)+"="+string(content))
-		}
-		if strings.Join(got, " ") != want {
+		if got := filesIn(filepath.Join(out, folder)); got != want {
 			f.Errorf("%s has %q, want %s", folder, got, want)
 		}
 	}

@@ -31,6 +31,12 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 		Output: loopEntries(j.Output), FirstEntry: j.FirstEntry, NextEntry: j.NextEntry, MoreOutput: j.MoreOutput,
 		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
 	}
+	// The output of rounds without a journal counts as a dropped entry, for which clients show a note.
+	// A client that follows a loop asks from 0 until it has an entry, and must get the note only once.
+	asksAgain := len(j.Output) == 0 && v.State == scheduler.Running.String()
+	if q.Output && q.FromEntry == 0 && j.BeginsLate && !asksAgain {
+		v.Journal.FirstEntry = max(j.FirstEntry, 1)
+	}
 	for _, b := range j.Bundles {
 		files := &api.LoopFiles{Number: b.Number, Round: b.Round, Namespace: b.Namespace, Files: transfer.EncodeManifest(&b.Files)}
 		v.Journal.Files = append(v.Journal.Files, files)

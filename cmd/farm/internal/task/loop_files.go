@@ -85,7 +85,7 @@ func (f *loopFolder) endWatch() {
 }
 
 // finish writes the remaining files. lastCells has the successful cells of the last round by their
-// namespace. Below feature level 10, only these cells have files.
+// namespace.
 func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[string]*tasks.Info) (err error) {
 	f.endWatch()
 	isInterrupted := ctx.Err() != nil
@@ -93,9 +93,6 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 	case f.dir == "" && l.FileBytes > 0:
 		f.tellMissing(l.ID, l.FilesLostRound)
 		f.io.Message(`the farm keeps the created files; "farm task wait --out-dir FOLDER %s" writes them`, l.ID)
-		return nil
-	case f.dir != "" && !l.KeepFiles:
-		f.io.Message("warning: there are no files for %s, because loop %s was started without --out-dir or --keep-files", f.dir, l.ID)
 		return nil
 	case f.dir != "" && isInterrupted:
 		f.io.Message("%s can lack the newest files; to write them: %s", f.dir, argv.Quote([]string{"farm", "task", "wait", "--out-dir", f.dir, l.ID}))
@@ -119,6 +116,11 @@ func (f *loopFolder) finish(ctx context.Context, l *tasks.Loop, lastCells map[st
 		return files > 0
 	}
 	someHaveFiles := slices.ContainsFunc(l.Namespaces, hasFiles)
+	// A leader of release 0.9 never reports KeepFiles.
+	if f.dir != "" && !someHaveFiles && !l.KeepFiles && hasJournals(ctx, f.conn) {
+		f.io.Message("warning: there are no files for %s, because loop %s was started without --out-dir or --keep-files", f.dir, l.ID)
+		return nil
+	}
 	for _, ns := range l.Namespaces {
 		if someHaveFiles && !hasFiles(ns) && createdNothing(lastCells[ns]) {
 			continue
@@ -142,6 +144,9 @@ func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns stri
 	files, bytes := f.files.Saved(ns)
 	if files == 0 && lastCell != nil {
 		return work.SaveFiles(ctx, f.io, f.conn, lastCell, dir)
+	}
+	if lastCell != nil && lastCell.Discarded != "" && len(l.RoundWarnings) == 0 { // no journal has named these files
+		work.TellDiscarded(f.io, lastCell.ID, lastCell.Discarded)
 	}
 	if dir != "" && (files > 0 || l.State == tasks.Succeeded) {
 		work.TellWritten(f.io, tasks.Transfers{SavedFiles: files, SavedBytes: bytes}, dir)

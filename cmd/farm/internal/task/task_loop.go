@@ -110,11 +110,16 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 // works. "farm task retry" needs feature level 10 and the loop's own token, and keeps the code.
 func adviceForFailedLoop(ctx context.Context, conn *connect.Connection, id string) string {
 	repeat := "repeat the loop's command with --resume '{}' --id " + id
-	status, err := conn.Status(ctx)
-	if err != nil || !feature.LoopJournals.In(uint64(status.Level)) {
+	if !hasJournals(ctx, conn) {
 		return "correct the cause, and " + repeat
 	}
 	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, id, repeat)
+}
+
+// hasJournals reports whether the farm is known to have feature.LoopJournals. It only chooses messages.
+func hasJournals(ctx context.Context, conn *connect.Connection) bool {
+	status, err := conn.Status(ctx)
+	return err == nil && feature.LoopJournals.In(uint64(status.Level))
 }
 
 // waitForLoop waits until a loop has ended, failed or stopped. Ctrl-C ends only the waiting.
