@@ -205,7 +205,7 @@ func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
 	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
 		return err
 	}
-	n.remarkOnFailedMessages(ctx)
+	remark.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
 	return nil
 }
 

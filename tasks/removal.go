@@ -1,15 +1,19 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/group"
 	"farm/internal/work/remark"
 	"farm/internal/work/source"
+	"farm/tasks/internal/conn"
 )
 
 // This file has the remarks that follow the removal of tasks and namespaces.
@@ -71,32 +75,83 @@ func (c *Client) remarkOnRemoved(ctx context.Context, t *api.Task) {
 // maxNamedMessages is the number of failed messages that the removal of a namespace names.
 const maxNamedMessages = 5
 
-// remarkOnFailedMessages names the failed messages to a namespace that has just been removed. An
+// messageSources has the sources of the tasks that another task can send to a namespace, and that can
+// outlast it. The filter for timers includes the named ones.
+var messageSources = []source.Source{source.Message, source.Request, source.Reply, source.Timer, source.Delayed, source.Job}
+
+// remarkOnFailedMessages names the failed messages to namespaces that have just been removed. An
 // error must not look like a failure of the removal.
-func (n *Namespace) remarkOnFailedMessages(ctx context.Context) {
-	if !remark.Wanted(ctx) {
-		return
-	}
-	var named []string
-	count := 0
-	err := n.c.list(ctx, Filter{Namespace: n.name, State: Failed}, true, func(t *api.Task) bool {
+func (c *Client) remarkOnFailedMessages(ctx context.Context, namespaces []string) {
+	failed := map[string][]*api.Task{}
+	err := c.listFailedMessages(ctx, namespaces, func(t *api.Task) bool {
 		// Named timers and replies have ended with the object, and nothing can run them again.
 		if t.GetParent() != "" && !t.GetFinalAnswer() {
-			count++
-			if len(named) < maxNamedMessages {
-				named = append(named, t.GetId())
-			}
+			failed[t.Namespace] = append(failed[t.Namespace], &api.Task{Id: t.Id, Finished: t.Finished})
 		}
 		return true
 	})
-	list := strings.Join(named, ", ")
-	if count > len(named) {
-		list += fmt.Sprintf(" and %d more", count-len(named))
+	if err != nil {
+		remark.Tell(ctx, fmt.Sprintf("cannot look for failed messages to %s: %v", firstFew(namespaces), err))
+		return
 	}
-	switch {
-	case err != nil:
-		remark.Tell(ctx, fmt.Sprintf("cannot look for failed messages to %s: %v", n.name, err))
-	case count > 0:
-		remark.Tell(ctx, fmt.Sprintf("failed messages to %s remain, and their retry would create it again: %s. See: farm task list --ns %[1]s --state failed", n.name, list))
+	for _, name := range namespaces {
+		if ids := newestFirst(failed[name]); len(ids) > 0 {
+			const text = "failed messages to %s remain, and their retry would create it again: %s. See: farm task list --ns %[1]s --state failed"
+			remark.Tell(ctx, fmt.Sprintf(text, name, firstFew(ids)))
+		}
 	}
+}
+
+// listFailedMessages calls fn for the failed messages to some namespaces. It can pass further failed
+// tasks, and a task twice.
+//
+// It asks only the index, which finds these tasks by their source. A list from the records would read
+// the finished tasks of the whole farm.
+func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn func(*api.Task) bool) error {
+	hasSources, err := c.conn.SeemsToHave(ctx, feature.Sources)
+	if err != nil {
+		return err
+	}
+	if !hasSources {
+		return c.listFailuresWithoutSources(ctx, namespaces, fn)
+	}
+	for part := range slices.Chunk(namespaces, group.MaxNames) {
+		for _, from := range messageSources {
+			f := Filter{Namespace: strings.Join(part, ","), State: Failed, Source: from.String(), Limit: maxPage}
+			if err := c.listIndexed(ctx, f, true, fn); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// listFailuresWithoutSources is listFailedMessages below feature level 9.
+func (c *Client) listFailuresWithoutSources(ctx context.Context, namespaces []string, fn func(*api.Task) bool) error {
+	f := Filter{State: Failed, Limit: maxPage}
+	if len(namespaces) == 1 { // a group would need level 8
+		f.Namespace = namespaces[0]
+	}
+	err := c.listIndexed(ctx, f, true, fn)
+	if errors.Is(err, conn.ErrOlderFarm) || errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid) { // as in list
+		return c.listRecords(ctx, f, true, fn)
+	}
+	return err
+}
+
+// newestFirst returns the ID of each finished task once.
+func newestFirst(list []*api.Task) (ids []string) {
+	slices.SortFunc(list, func(a, b *api.Task) int { return cmp.Or(cmp.Compare(b.Finished, a.Finished), cmp.Compare(b.Id, a.Id)) })
+	for _, t := range list {
+		ids = append(ids, t.Id)
+	}
+	return slices.Compact(ids)
+}
+
+// firstFew lists the first names, and counts the others.
+func firstFew(names []string) string {
+	if more := len(names) - maxNamedMessages; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedMessages], ", "), more)
+	}
+	return strings.Join(names, ", ")
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,4 +96,65 @@ func TestExportAndImport(t *testing.T) {
 			t.Errorf("%q: %+v", text, r)
 		}
 	}
+}
+
+// The farm reads all its finished tasks for a list, but only the matching ones for a search.
+func TestRemovalOfNamespacesSearchesOnceForAll(t *testing.T) {
+	failed := []*api.Task{
+		{Id: "s/1", Parent: "s", Namespace: "c7", Source: "message", Finished: 1},
+		{Id: "s/2", Parent: "s", Namespace: "c7", Source: "timer", Finished: 2},
+		{Id: "s/3", Parent: "s", Namespace: "c2", Source: "request", Finished: 3},
+		{Id: "s/4", Parent: "s", Namespace: "c2", Source: "reply", FinalAnswer: true},
+		{Id: "s/5", Parent: "s", Namespace: "other", Source: "message"},
+		{Id: "s/6", Parent: "s", Namespace: "c5", Source: "message"},
+		{Id: "cell", Namespace: "c7", Source: "client"},
+	}
+	notice := func(name, ids string) string {
+		return "farm: failed messages to " + name + " remain, and their retry would create it again: " + ids +
+			". See: farm task list --ns " + name + " --state failed\n"
+	}
+	for _, level := range []uint64{7, 9} {
+		remove := func(selection string, code int, want string) (searches int) {
+			f := newFakeFarm(t)
+			f.answers = func(c *api.Call) *api.Reply {
+				switch q := c.GetSearchTasks(); {
+				case c.GetStatus() != nil:
+					return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Leader: "n1", Level: level}}}
+				case c.GetDrop().GetNamespace() == "c5":
+					return refuse(api.Code_DENIED, "no")
+				case c.GetListTasks() != nil:
+					t.Errorf("level %d: the command asks for %v", level, c)
+				case q != nil:
+					searches++
+					if level >= 9 && (q.Source == "" || q.List.Namespace == "") {
+						t.Errorf("the search %v reads other failures too", q)
+					}
+					return searchAmong(failed, q)
+				}
+				return nil
+			}
+			r := farmCommand(t.Context(), t, f, "", "ns", "remove", selection)
+			if r.code != code || !strings.Contains(r.err, want) || strings.Count(r.err, "remain") != strings.Count(want, "remain") {
+				t.Errorf("level %d, %s: %+v, want %q", level, selection, r, want)
+			}
+			return searches
+		}
+		one := remove("c7", exitDone, notice("c7", "s/2, s/1"))
+		many := remove("c{0..299}", exitRefused, notice("c2", "s/3")+notice("c7", "s/2, s/1"))
+		if many != one {
+			t.Errorf("level %d: %d searches for many namespaces, and %d for one", level, many, one)
+		}
+	}
+}
+
+// searchAmong answers a search by its namespaces and its source.
+func searchAmong(all []*api.Task, q *api.SearchTasks) *api.Reply {
+	list := &api.TaskList{}
+	for _, task := range all {
+		hasNamespace := q.List.Namespace == "" || slices.Contains(strings.Split(q.List.Namespace, ","), task.Namespace)
+		if hasNamespace && (q.Source == "" || q.Source == task.Source) {
+			list.Tasks = append(list.Tasks, task)
+		}
+	}
+	return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
 }

@@ -20,7 +20,9 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 		return do(a.io.WithRemarks(ctx), names[0])
 	}
 	var shown sync.Map // the copies of a fork share the remarks about their original
-	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
+	var batch remark.Batch
+	defer batch.Flush(a.io.WithRemarks(ctx), names)
+	return cmdline.ForEach(batch.Gather(ctx), a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		var remarks []string
 		err := do(remark.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)
 		return func() error {
