@@ -27,7 +27,8 @@ const readGrace = time.Second
 // the options for queues, workers, retries and retention, so one declaration serves calls and reads.
 // It refuses an ID, Args, Grants, start times and dependencies.
 //
-// The read ends on its worker when ctx ends.
+// When ctx ends, a method that has begun runs on until other work needs its place, so that it can fill
+// a cache. It ends at the latest a minute after its timeout.
 //
 // Errors include ErrNotFound for a missing object, ErrNoMethod, ErrConflict for a method without the
 // mark, ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a *TaskError, whose

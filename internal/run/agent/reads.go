@@ -35,6 +35,9 @@ func (g *Agent) startReads() {
 	if !g.tracker.HasReads() {
 		return
 	}
+	if g.blocked {
+		g.tracker.ReleaseUnitsOfReads()
+	}
 	now := time.Now()
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	if again := g.tracker.StartReads(now, g.startRead); again && !g.awaitsSlowRead {
@@ -63,6 +66,7 @@ func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
 		return nil
 	}
 	if needsUnits {
+		a.HoldsUnits = true
 		g.bookings.book(a)
 	} else if !requirement.None() {
 		g.bookings.grants[a] = Grant{Amounts: requirement}
@@ -73,7 +77,7 @@ func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
 
 // finishRead is Finish for a read.
 func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
-	if len(requirementOf(a).Counted) > 0 {
+	if a.HoldsUnits {
 		g.bookings.release(a)
 	} else {
 		delete(g.bookings.grants, a)

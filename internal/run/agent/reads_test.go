@@ -10,6 +10,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/kinds"
 )
 
 // emptyStore is a farm that has dropped all chunks.
@@ -34,5 +35,24 @@ func TestReadDoesNotWaitForTheChunksOfAnOldVersion(t *testing.T) {
 		if !errors.Is(err, ErrReadAgain) {
 			t.Errorf("the fetch ends with %v", err)
 		}
+	})
+}
+
+func TestAbandonedReadGivesItsGPUToATask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withOffer)
+		r.Add(r.manual(kinds.Program))
+		s := r.run(r.manual(kinds.Cell))
+		in := &api.Assign{Read: 1, Namespace: "a", Load: &api.Load{Version: 1}}
+		in.Resources = &api.Resources{Counted: map[string]uint32{"gpu": 2}}
+		s.say(&api.Instruction{Do: &api.Instruction_Assign{Assign: in}})
+		r.expect("start  as program")
+		s.say(&api.Instruction{Do: &api.Instruction_EndRead{EndRead: 1}}, asking("small", 0, 0, 1))
+		r.expect("start small as cell")
+		r.expectNothing()
+		s.say(asking("large", 0, 0, 2))
+		r.expect("discard ")
+		r.finish("")
+		r.expect("start large as cell")
 	})
 }

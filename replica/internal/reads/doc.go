@@ -10,7 +10,8 @@
 // new version before the answer arrives. The package stores nothing, and proposes no command.
 //
 // Reads cannot stop each other: the limits have a reserve for less busy objects (allowance.go), and a
-// read ends when its caller leaves. Reads without an answer are a problem of the farm (problems.go).
+// read stops counting when its caller leaves. Its worker then decides how long it runs on. Reads
+// without an answer are a problem of the farm (problems.go).
 //
 // The lock of the state comes before the lock of the table.
 package reads

@@ -17,8 +17,8 @@ import (
 // maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is sent again.
 const maxCopies = 200_000
 
-// loadingTime is added to the timeout that a worker gets. Review ends a late read long before, and
-// the worker then only finishes the loading of the object, from which the next read gains.
+// loadingTime is added to the timeout that a worker gets. Review ends a late read long before, but the
+// worker can still load the object and fill its cache, from which the next read gains.
 const loadingTime = time.Minute
 
 // Worker is the stream of a worker. The lock of its table guards it.

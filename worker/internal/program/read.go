@@ -49,9 +49,9 @@ func (x *execution) recordRunning(runs bool) {
 	}
 }
 
-// discardRead ends a read for which nobody waits. That ends its process, with all decoded objects. So a
-// quick method may finish, and so may the loading: otherwise impatient callers would never get
-// an answer from an object that takes long to load. The caller must hold the lock.
+// discardRead ends an abandoned read that is in the way of other work. That ends its process, with all
+// decoded objects. So a quick method may finish, and so may the loading: otherwise impatient callers
+// would never get an answer from an object that takes long to load. The caller must hold the lock.
 func (x *execution) discardRead() {
 	since := x.method.runsSince.Load()
 	isSlow := since != nil && time.Since(*since) >= readGrace

@@ -260,6 +260,33 @@ func TestAbandonedReadsEndAndAreAProblem(t *testing.T) {
 	d.awaitReadProblem("reads of Shelf.Do keep timing out")
 }
 
+// Each caller leaves before the cache is full, and comes back at once with another argument.
+func TestImpatientCallersFillACache(t *testing.T) {
+	d := use(t, shelves).deploy(tasks.Deployment{})
+	for _, size := range []int{8, 2 * kinds.SmallObjectBytes} {
+		name := fmt.Sprint(size)
+		d.must(d.finish(d.task(name, "Catalogue.Put", size)).Err())
+		var isAnswered atomic.Bool
+		var callers sync.WaitGroup
+		for range 3 {
+			callers.Go(func() {
+				for try := 0; try < 200 && !isAnswered.Load(); try++ {
+					ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+					info, err := d.ReadObject(ctx, d.task(name, "Catalogue.Find", try))
+					cancel()
+					if err == nil && string(info.Value) == name {
+						isAnswered.Store(true)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		if !isAnswered.Load() {
+			t.Errorf("with %d bytes, no caller gets an answer", size)
+		}
+	}
+}
+
 func TestReadsWithoutAWorkerAreAProblem(t *testing.T) {
 	d := use(t, shelves).deploy(tasks.Deployment{})
 	only := d.finish(d.task("a", "Shelf.Put", 1)).Worker

@@ -48,6 +48,7 @@ type Attempt struct {
 
 	Pooled      bool // it uses a slot of its deployment, see Pool
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
+	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
 	execution    Execution // nil before the start
 	pool         *Pool     // nil before the start, and unless it is Pooled
@@ -63,6 +64,7 @@ type Attempt struct {
 	saves        bool       // it has sent a checkpoint
 
 	readOf *readCopy // nil unless it is a read
+	abandonment
 	stretchPlace
 	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
 	Lender *CachedNamespace

@@ -20,9 +20,13 @@ type readCopy struct {
 	readTurn
 	waiting []*Attempt
 	active  int  // running reads
+	spare   int  // those of them in spare slots
 	inLine  bool // it is in a readLine
 	used    time.Time
 	changed time.Time // arrival of its version
+
+	// leeways has the methods whose last read was ended for other reads, see readsabandoned.go.
+	leeways map[string]time.Duration
 }
 
 // updateCopy applies the load of a read. It returns nil if the worker lacks the version on which

@@ -12,10 +12,14 @@ import (
 // reads has the reads of the present stream. The leader limits their number and their time.
 type reads struct {
 	byNumber map[uint64]*Attempt
-	running  []*Attempt  // in the order of their starts, including the discarded reads that have not ended
+	running  []*Attempt  // in the order of their starts, including the abandoned ones
 	lines    []*readLine // the next one to get a slot comes first
 	turns    []*readCopy // copies that have the turn
 	held     int         // reports since the last one that could not wait
+
+	abandoned []*Attempt  // the running reads for which nobody waits, in the order in which their callers left
+	spare     int         // those of them in spare slots
+	refused   []*readCopy // whose reads lacked resources in the last call of StartReads
 
 	losesPatience bool // a wait for a turn can end without a further event
 
@@ -47,6 +51,7 @@ func (t *Tracker) assignRead(in *api.Assign) {
 		t.returnRead(a, "it is stopping")
 		return
 	}
+	r.endOutdatedReads(a)
 	r.byNumber[in.Read] = a
 	c.waiting = append(c.waiting, a)
 	r.enqueue(c)
@@ -67,6 +72,7 @@ func (t *Tracker) startRead(c *readCopy, lender *CachedNamespace, start func(*At
 	a.Started, a.Base, a.Lender = t.now, c.Version, lender
 	a.execution = start(a)
 	if a.execution == nil {
+		t.reads.refused = append(t.reads.refused, c)
 		return nil
 	}
 	a.State = Running
@@ -82,7 +88,15 @@ func (t *Tracker) startRead(c *readCopy, lender *CachedNamespace, start func(*At
 func (t *Tracker) FinishRead(a *Attempt, r Report) {
 	a.readOf.active--
 	t.reads.lineOf(a).running--
-	t.reads.running = slices.DeleteFunc(t.reads.running, func(b *Attempt) bool { return a == b })
+	isFinished := func(b *Attempt) bool { return a == b }
+	t.reads.running = slices.DeleteFunc(t.reads.running, isFinished)
+	t.reads.abandoned = slices.DeleteFunc(t.reads.abandoned, isFinished)
+	if a.inSpareSlot {
+		t.reads.setSpare(a, false)
+	}
+	if !a.isEnding {
+		delete(a.readOf.leeways, a.Work.GetCall())
+	}
 	r.release()
 	switch {
 	case a.State != Running:
@@ -109,7 +123,7 @@ func (t *Tracker) reportRead(c *api.Complete) {
 	t.out.Report(c)
 }
 
-// endRead discards a read, which can be nil.
+// endRead removes a waiting read, or abandons a running one. The read can be nil.
 func (t *Tracker) endRead(a *Attempt) {
 	if a == nil {
 		return
@@ -117,7 +131,7 @@ func (t *Tracker) endRead(a *Attempt) {
 	if c := a.readOf; a.State == Waiting {
 		c.waiting = slices.DeleteFunc(c.waiting, func(b *Attempt) bool { return a == b })
 	} else {
-		a.execution.Discard()
+		t.reads.abandoned = append(t.reads.abandoned, a)
 	}
 	a.State = Removed
 	delete(t.reads.byNumber, a.Assign.Read)
@@ -127,5 +141,8 @@ func (t *Tracker) endRead(a *Attempt) {
 func (t *Tracker) EndReads() {
 	for _, a := range t.reads.byNumber { // the order does not matter
 		t.endRead(a)
+	}
+	for _, a := range t.reads.abandoned {
+		a.discardRead()
 	}
 }

@@ -29,6 +29,11 @@ type readLine struct {
 	deployment string
 	copies     []*readCopy // that wait for a slot; each returns to the end after one read
 	running    int
+	spare      int // the running reads in spare slots
+}
+
+func (l *readLine) hasWaitingReads() bool {
+	return slices.ContainsFunc(l.copies, func(c *readCopy) bool { return len(c.waiting) > 0 })
 }
 
 func (l *readLine) isUnused() bool { return l.running == 0 && len(l.copies) == 0 }
@@ -58,13 +63,13 @@ func (t *Tracker) ReadSlots() int { return max(t.slots, minReadSlots) }
 
 // hasSlot reports whether a deployment can start a further read.
 func (t *Tracker) hasSlot(l *readLine) bool {
-	running, slots := len(t.reads.running), t.ReadSlots()
-	lacksShare := l.running < max(slots/len(t.reads.lines), 1)
+	running, slots := len(t.reads.running)-t.reads.spare, t.ReadSlots()
+	lacksShare := l.running-l.spare < max(slots/len(t.reads.lines), 1)
 	return running < slots || (lacksShare && running < overflowFactor*slots)
 }
 
 // isBelowHalf reports whether an object uses less than half of the slots for reads.
-func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.active < t.ReadSlots()/2 }
+func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.active-c.spare < t.ReadSlots()/2 }
 
 // isBusyWithQuickReads reports whether the next read must wait, see SlowRead.
 func (t *Tracker) isBusyWithQuickReads() bool {
@@ -80,8 +85,14 @@ func (t *Tracker) HasReads() bool { return len(t.reads.lines)+len(t.reads.turns)
 // nil if the read must wait. StartReads reports whether the caller must call it again after SlowRead.
 func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (again bool) {
 	t.now = now
+	t.fillSpareSlots()
+	again = t.startWaitingReads(start)
+	return t.reviewAbandoned() || again
+}
+
+func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool) {
 	r := &t.reads
-	r.losesPatience = false
+	r.losesPatience, r.refused = false, nil
 	r.turns = slices.DeleteFunc(r.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
 	r.lines = slices.DeleteFunc(r.lines, (*readLine).isUnused)
 	for passed := 0; passed < len(r.lines); passed++ {

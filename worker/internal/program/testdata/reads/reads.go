@@ -103,3 +103,20 @@ func (l *Ledger) Put(size int) { l.Page.Put(size) }
 
 //farm:read
 func (l *Ledger) Size() int { return l.Page.Size() }
+
+// Catalogue has a cache that takes long to fill.
+type Catalogue struct {
+	Data      []byte
+	isIndexed bool `farm:"-"`
+}
+
+func (c *Catalogue) Put(size int) { c.Data = make([]byte, size) }
+
+//farm:read
+func (c *Catalogue) Find(int) int {
+	if !c.isIndexed {
+		time.Sleep(1500 * time.Millisecond)
+		c.isIndexed = true
+	}
+	return len(c.Data)
+}
