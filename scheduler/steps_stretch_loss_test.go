@@ -109,6 +109,26 @@ func TestLostStretchIsDroppedInPortions(t *testing.T) {
 	})
 }
 
+// A member without variables exists only from its first cell of the stretch on.
+func TestLossBeforeAMemberExists(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		loop := stretchedLoop(9, false)
+		loop.Group = []string{"c0", "empty"}
+		s.do(loop)
+		s.do(s.logReport(s.state.Head("c0").ID))
+		s.do(&SetMemory{Bytes: MemoryForSmallPortions, Node: "n"})
+		s.nextEntry()
+		c := s.logReport(s.state.Head("empty").ID)
+		c.Delta = Delta{}
+		s.do(c)
+		if n := s.state.Namespace("empty"); n != nil {
+			t.Fatalf("the member exists already: %+v", n)
+		}
+		s.loseDraft()
+		s.wantLosses(1, "killed")
+	})
+}
+
 func TestRestartDuringADropLeavesTheMembersFree(t *testing.T) {
 	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
 		s.beginInRound(5)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"farm/internal/wire"
 )
 
 func TestStretchMakesOneVersion(t *testing.T) {
@@ -164,6 +166,29 @@ func TestRefusedTaskOfAStoreIsALoss(t *testing.T) {
 	})
 }
 
+// reportedTasks is an observer that lists the tasks whose reports are accepted.
+type reportedTasks struct {
+	noObserver
+	ids []string
+}
+
+func (o *reportedTasks) Reported(t *TaskRecord, _ *Complete) { o.ids = append(o.ids, t.ID) }
+
+// Without this event, the log of attempts would show the store as returned.
+func TestObserverSeesTheReportOfAStore(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToStore()
+		seen := &reportedTasks{}
+		s.state.retention.observer = seen
+		c := s.reportIn("c0")
+		s.do(c)
+		if !slices.Equal(seen.ids, []string{c.Task}) {
+			t.Errorf("the observer has seen %q, want %s", seen.ids, c.Task)
+		}
+	})
+}
+
 func TestTasksOfAStoreComeInPortions(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {
 		s.beginInRound(9)
@@ -192,6 +217,40 @@ func TestLargeStoreIsAppliedInPortions(t *testing.T) {
 		}
 		s.wantSuccess()
 	})
+}
+
+func TestFurtherCommandOfAnEntryAppliesNoMoreOfAStore(t *testing.T) {
+	onEachLevel(t, func(_ *testing.T, s *stretchScene) {
+		s.beginInRound(9)
+		s.runToHalfAppliedStore()
+		s.do(&ChangeStep{ID: "l", Change: StopStep})
+		s.wantLog("c1", logAfter(1))
+	})
+}
+
+func TestDamagedRecordOfAStoreIsNotApplied(t *testing.T) {
+	record := func(version byte, delta []byte) []byte {
+		return wire.AppendBytes(wire.AppendString([]byte{version}, "c0"), delta)
+	}
+	delta := logDelta("x")
+	whole := delta.Encode()
+	if namespace, got := decodeStaged(record(recordVersion, whole)); namespace != "c0" || !slices.Equal(got.Encode(), whole) {
+		t.Fatalf("the intact record has %+v for %q", got, namespace)
+	}
+	for name, b := range map[string][]byte{
+		"another version": record(recordVersion+1, whole),
+		"a cut delta":     record(recordVersion, whole[:len(whole)/2]),
+		"a further byte":  append(record(recordVersion, whole), 0),
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if recover() == nil {
+					t.Error("the record is accepted")
+				}
+			}()
+			decodeStaged(b)
+		})
+	}
 }
 
 func TestDecidedStoreCannotBeLost(t *testing.T) {

@@ -277,6 +277,20 @@ func TestLoopExplainsEarlyStoresWhileTheyLast(t *testing.T) {
 	})
 }
 
+func TestLoopWithoutTheFlagExplainsNoStores(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		s.sendsTo = "outside"
+		s.beginInRound(6)
+		if s.loop().StoresBecause == "" {
+			t.Fatal("the loop with the flag explains nothing")
+		}
+		s.do(loopOf(9, false))
+		if got := s.loop().StoresBecause; got != "" {
+			t.Errorf("the loop stores because %q", got)
+		}
+	})
+}
+
 // Such a loop stores nothing about stretches, and a node that restarts must agree with the others.
 func TestLoopThatLosesTheFlagBeforeItsFirstStretchForgetsIt(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *stretchScene) {

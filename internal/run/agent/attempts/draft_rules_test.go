@@ -286,6 +286,14 @@ func TestNoProcessKeepsChangesAfterAnEarlyEncoding(t *testing.T) {
 	}
 }
 
+func TestChangesOfAnotherProcessDoNotEnterTheDraft(t *testing.T) {
+	s := newKeptDraft()
+	s.Encoded(s.start(), "another process", setTo("foreign"), time.Time{})
+	if a := s.wantRun(t, "committed", 1); a.Keeper() != "keeper" {
+		t.Errorf("the attempt has the keeper %v", a.Keeper())
+	}
+}
+
 func TestAttemptThatIsStoppedDuringAnEncodingGoesBack(t *testing.T) {
 	s := newKeptDraft()
 	a := s.start()
