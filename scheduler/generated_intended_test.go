@@ -9,18 +9,30 @@ import (
 	. "farm/scheduler"
 )
 
-// intendedDifference is a change that the newest level makes on purpose.
+// intendedDifference is a change that a level makes on purpose.
 type intendedDifference struct {
 	reason  string
 	needs   string // the actions and features of a history that has the difference
 	matches func(difference) bool
 }
 
-// newFeatures has the actions and features that the last release lacks.
-var newFeatures = []string{"files of a round", "interrupted step", "paused restore", "run rounds", "skip a message", "store now and then"}
+// levelPair is a level and the one before it.
+type levelPair struct {
+	newer       uint64
+	newFeatures []string // the actions and features that the older level lacks
+	rows        []intendedDifference
+}
 
-// intendedDifferences becomes empty with each release. Let each row match as little as possible.
-var intendedDifferences = []intendedDifference{
+var levelPairs = []*levelPair{
+	{newer: 10, rows: differencesOfLevel10,
+		newFeatures: []string{"files of a round", "interrupted step", "paused restore", "run rounds", "skip a message", "store now and then"}},
+	{newer: 11, rows: differencesOfLevel11},
+}
+
+var differencesOfLevel11 = []intendedDifference{}
+
+// Let each row match as little as possible.
+var differencesOfLevel10 = []intendedDifference{
 	{"the parts of a batch keep its priority, so that they pass no other user",
 		"map, batches, yield", func(d difference) bool {
 			before, now := d.tasks()

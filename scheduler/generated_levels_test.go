@@ -15,9 +15,9 @@ import (
 	. "farm/scheduler"
 )
 
-// Two farms play the same plan, one at the last released level and one at the newest. After each
+// Two farms play the same plan, one at each level of a pair. After each
 // action, and if necessary after each of its events, a user must see the same in both. A history ends at its first difference, because all
-// later ones could be consequences. A row in intendedDifferences must explain that first one.
+// later ones could be consequences. A row of the pair must explain that first one.
 
 // fact is something that a user can see.
 type fact struct {
@@ -160,6 +160,7 @@ func (h *history) searches() map[fact]string {
 
 // comparison is two farms that play one plan.
 type comparison struct {
+	pair             *levelPair
 	released, newest *history
 	move             int    // the number of the current one
 	action           string // its name
@@ -170,16 +171,16 @@ type comparison struct {
 // movesPerSearch is the number of moves between two comparisons of the filters.
 const movesPerSearch = 30
 
-// compareLevels compares the farms after each action. The later commands of an action can replace an intended
+// compare compares the farms after each action. The later commands of an action can replace an intended
 // difference by its consequences, which may show only after further actions. So a plan that ends at an
 // unexplained difference is played again, event by event.
-func compareLevels(p *plan, tracing bool) *comparison {
-	p = p.without("earlier level", "look at everything", "send damaged commands").without(newFeatures...)
-	c := playLevels(p, tracing, (*comparison).compareActions)
+func (pair *levelPair) compare(p *plan, tracing bool) *comparison {
+	p = p.without("earlier level", "look at everything", "send damaged commands").without(pair.newFeatures...)
+	c := pair.play(p, tracing, (*comparison).compareActions)
 	if !c.isUnexplained() {
 		return c
 	}
-	slow := playLevels(p, tracing, (*comparison).compareEvents)
+	slow := pair.play(p, tracing, (*comparison).compareEvents)
 	isCause := len(slow.reasons()) > 0 || (slow.isUnexplained() && slow.move == c.move)
 	isOfSearch := c.differences[0].aspect == selection || c.differences[0].aspect == statusLine
 	isOutdated := isOfSearch && slow.move/movesPerSearch < c.move/movesPerSearch // the filters have agreed since
@@ -189,9 +190,9 @@ func compareLevels(p *plan, tracing bool) *comparison {
 	return c
 }
 
-// playLevels plays a plan until the farms differ.
-func playLevels(p *plan, tracing bool, compareMove func(*comparison, move) bool) *comparison {
-	c := &comparison{released: newHistory(p, releasedLevel), newest: newHistory(p, NewestLevel), seen: newSightings()}
+// play plays a plan until the farms differ.
+func (pair *levelPair) play(p *plan, tracing bool, compareMove func(*comparison, move) bool) *comparison {
+	c := &comparison{pair: pair, released: newHistory(p, pair.newer-1), newest: newHistory(p, pair.newer), seen: newSightings()}
 	c.released.isAlone, c.newest.isAlone = true, true
 	c.released.tracing, c.newest.tracing = tracing, tracing
 	isAlike := c.compare((*history).begin, (*history).view)
@@ -279,7 +280,7 @@ func (b breakpoint) follow(h *history, e *event) {
 
 // reasons returns those of the rows that match a difference.
 func (c *comparison) reasons() (list []string) {
-	for _, row := range intendedDifferences {
+	for _, row := range c.pair.rows {
 		if slices.ContainsFunc(c.differences, row.matches) {
 			list = append(list, row.reason)
 		}
@@ -292,8 +293,8 @@ func (c *comparison) isUnexplained() bool { return len(c.differences) > 0 && len
 // explain describes the differences, with the commands of a short history that has them.
 func (c *comparison) explain() string {
 	features := slices.Sorted(maps.Keys(c.newest.tookEffect))
-	p := c.newest.plan.shrink(features, func(q *plan) bool { return compareLevels(q, false).isUnexplained() })
-	short := compareLevels(p, true)
+	p := c.newest.plan.shrink(features, func(q *plan) bool { return c.pair.compare(q, false).isUnexplained() })
+	short := c.pair.compare(p, true)
 	before, now := short.released.trace, short.newest.trace
 	common := 0
 	for common < min(len(before), len(now)) && (before[common] == now[common] || strings.Contains(now[common], "RaiseLevel")) {
@@ -303,7 +304,7 @@ func (c *comparison) explain() string {
 	for _, d := range short.differences {
 		lines = append(lines, "DIFFERENCE: "+d.String())
 	}
-	return fmt.Sprintf("seed %d, about %s: mend the code, or add a row to intendedDifferences\n%s", p.seed, p.subject.name, strings.Join(lines, "\n"))
+	return fmt.Sprintf("seed %d, about %s: mend the code, or add a row for level %d\n%s", p.seed, p.subject.name, c.pair.newer, strings.Join(lines, "\n"))
 }
 
 // hiddenCauses has seeds in which an intended difference is hard to recognise.
@@ -315,24 +316,28 @@ var hiddenCauses = []uint64{
 }
 
 func TestGeneratedLevelsDifferOnlyOnPurpose(t *testing.T) {
-	for _, seed := range slices.AppendSeq(slices.Clone(hiddenCauses), seeds.Range(60, 250)) {
-		if c := compareLevels(newPlan(seed), false); c.isUnexplained() {
-			t.Fatal(c.explain())
+	for _, pair := range levelPairs {
+		for _, seed := range slices.AppendSeq(slices.Clone(hiddenCauses), seeds.Range(60, 250)) {
+			if c := pair.compare(newPlan(seed), false); c.isUnexplained() {
+				t.Fatal(c.explain())
+			}
 		}
 	}
 }
 
 // A row that matches nothing could only hide a fault.
 func TestGeneratedDifferencesOccur(t *testing.T) {
-	for _, row := range intendedDifferences {
-		t.Run(row.reason, func(t *testing.T) {
-			for p := range plansAbout(&subject{frequent: strings.Split(row.needs, ", "), isPure: true}) {
-				if slices.ContainsFunc(compareLevels(p, false).differences, row.matches) {
-					t.Logf("seed %d", p.seed)
-					return
+	for _, pair := range levelPairs {
+		for _, row := range pair.rows {
+			t.Run(row.reason, func(t *testing.T) {
+				for p := range plansAbout(&subject{frequent: strings.Split(row.needs, ", "), isPure: true}) {
+					if slices.ContainsFunc(pair.compare(p, false).differences, row.matches) {
+						t.Logf("seed %d", p.seed)
+						return
+					}
 				}
-			}
-			t.Error("no history has this difference")
-		})
+				t.Error("no history has this difference")
+			})
+		}
 	}
 }
