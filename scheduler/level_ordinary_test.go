@@ -1,0 +1,151 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+
+	"farm/internal/resources"
+)
+
+// A new rule can break the use that was right before it. So each intended difference between two
+// levels names a test with that use. This file has those that no other subject has.
+
+// atEachLevel runs a test at all levels that the generated histories compare.
+func atEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
+	for level := uint64(recordedSteps); level <= NewestLevel; level++ {
+		t.Run(fmt.Sprint(level), func(t *testing.T) { test(t, level) })
+	}
+}
+
+func TestPriorityOfAJobReachesItsTasks(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		l := newLab(t, level, 1)
+		l.do(&Submit{ID: "first", Kind: Run})
+		l.do(&Submit{ID: "earlier", Kind: Run, Priority: 2})
+		l.do(&OpenJob{ID: "a", Fold: "sum"})
+		for _, id := range []string{"a.0", "a.1"} {
+			l.do(&Submit{ID: id, Job: "a", Kind: Run, Priority: 3})
+		}
+		l.expectStarts("first a.0 a.1 a.0/fold a.1/fold earlier")
+		for _, id := range []string{"a.0", "a.1", "a.0/fold", "a.1/fold"} {
+			if got := l.state.Task(id).Priority; got != 3 {
+				t.Errorf("%s has the priority %d, want 3", id, got)
+			}
+		}
+	})
+}
+
+func TestFoldWaitsBehindEarlierTasks(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		l := newLab(t, level, 1)
+		l.do(&OpenJob{ID: "a", Fold: "sum"})
+		l.do(&Submit{ID: "a.0", Job: "a", Kind: Run})
+		l.do(&Submit{ID: "earlier", Kind: Run})
+		l.do(l.report("a.0", Success))
+		l.do(&Submit{ID: "later", Kind: Run})
+		l.expectStarts("earlier a.0/fold later")
+	})
+}
+
+func TestFoldedResultsExpire(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		s.submitA("j")
+		s.end("a", Success)
+		s.end("a/fold", Success)
+		s.do(&SealJob{ID: "j", Total: 1})
+		s.wait(2 * neededExtension)
+		if s.state.Task("a") != nil {
+			t.Error("the task stays although its results are folded")
+		}
+	})
+}
+
+func TestMessagesOfALoopRunByThePositionOfTheirSenders(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		s.do(loopOf(1, false))
+		for _, name := range []string{"c2", "c0", "c1"} {
+			s.do(s.logReport(s.state.Head(name).ID, "c1"))
+		}
+		s.runHeads()
+		s.wantLog("c1", "> x xc0 xc1 xc2")
+	})
+}
+
+func TestLoopWaitsForAWaveThatHasTasks(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		s.do(loopOf(1, false))
+		cell := s.state.Head("c0").ID
+		s.do(s.logReport(cell, "c0", "c1"))
+		s.runRound()
+		s.do(s.logReport(cell+"/0", "c2"))
+		s.wantState(cell+"/0/0", Queued)
+		s.do(s.logReport(cell + "/1"))
+		s.wantState(cell+"/0/0", Running)
+	})
+}
+
+func TestUndoRemovesTheMessagesOfItsGroup(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		s.do(&OpenStep{ID: "a", Group: trio[:2]})
+		s.cell("a", 0)
+		s.do(s.logReport("a-0", "c1", "bank")) // c1 never gets its cell
+		s.end("a-0/1", Permanent)
+		s.do(&ChangeStep{ID: "a", Change: UndoStep})
+		s.refused(&Retry{ID: "a-0/0"}, NotFound, "")
+		s.refused(&Retry{ID: "a-0/1"}, NotFound, "")
+	})
+}
+
+// failMessage begins a loop without options, and returns the ID of its message, which has failed once.
+func (s *scene) failMessage() string {
+	s.t.Helper()
+	s.do(loopOf(1, false))
+	cell := s.state.Head("c0").ID
+	s.do(s.logReport(cell, "c1"))
+	s.runRound()
+	s.end(cell+"/0", Failure)
+	return cell + "/0"
+}
+
+func TestLoopLendsNoRetriesThatItLacks(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		s.wantState(s.failMessage(), Failed)
+	})
+}
+
+func TestResumedMessageGetsTheResourcesOfItsLoop(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s := newSceneOfLevel(t, level)
+		message := s.failMessage()
+		resumption := loopOf(1, true)
+		resumption.Task.Options = &TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: 2}}}
+		s.do(resumption)
+		if got := s.state.Task(message).Requirements(); got == nil || got.CPUs != 2 {
+			t.Errorf("the message requires %+v, want 2 CPUs", got)
+		}
+	})
+}
+
+func TestRepliesOfALoopStartInTheirOrder(t *testing.T) {
+	atEachLevel(t, func(t *testing.T, level uint64) {
+		s, cell := newBankWithLoop(t)
+		s.state.Step(&RaiseLevel{level})
+		c := Complete{Status: Success}
+		c.ask(cell+"/1", "acct-1", "acct-2")
+		c.ask(cell+"/2", "acct-1", "acct-3")
+		s.report(cell, c)
+		s.send(cell + "/2")
+		s.send(cell + "/1")
+		for _, reply := range c.Replies {
+			if got := s.state.Head("acct-1").ID; got != reply {
+				t.Fatalf("%s has its turn, want %s", got, reply)
+			}
+			s.send(reply)
+		}
+	})
+}
