@@ -21,22 +21,16 @@ var (
 
 	DescribeEffect    = Effect.describe
 	HasPendingChanges = (*State).hasPendingChanges
-	IsPostponed       = (*TaskRecord).isPostponed
+	IsWithheld        = (*TaskRecord).isWithheld
 	UseUpPortions     = (*State).useUpPortions
 )
 
-// IsOfStep reports whether a task belongs to a step or loop.
-func IsOfStep(t *TaskRecord) bool { return t.link() != nil }
-
-// OwnsLoopOrJob reports whether a loop or an open job has the rights of a token.
-func OwnsLoopOrJob(s *State, token string) bool {
-	for w := range s.lasting(forHeir) {
-		isLoopOrJob := w.kind == lastingLoop || w.kind == lastingJob
-		if isLoopOrJob && s.access.tokens.ownerOf(w.by) == token {
-			return true
-		}
+// StepOf returns the ID of the step or loop to which a task belongs, or "".
+func StepOf(t *TaskRecord) string {
+	if t.link() == nil {
+		return ""
 	}
-	return false
+	return t.link().id
 }
 
 // MemoryForSmallPortions is the greatest limit with which each portion has one task.

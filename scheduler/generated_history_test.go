@@ -42,10 +42,12 @@ type history struct {
 	recent      [][]byte // encoded commands
 	lastStep    string
 
+	eventCount int
+	edit       func(Command) // changes each command before it is applied, or is nil
+
 	promises   []promise
 	faults     []fault         // the first of each kind
 	answers    []Code          // to the commands of the current action
-	refusals   string          // their texts
 	used       []string        // features in the next command
 	tookEffect map[string]bool // by action and feature
 	tracing    bool
@@ -153,7 +155,7 @@ func (h *history) upgrade() bool {
 }
 
 func (h *history) act(m move) {
-	h.dice, h.answers, h.refusals, h.used = m.dice, nil, "", nil
+	h.dice, h.answers, h.used = m.dice, nil, nil
 	if slices.Contains(h.plan.off, m.name) {
 		return
 	}
@@ -237,6 +239,9 @@ func (h *history) nextEntry() {
 
 // do applies a command without a token, or an As.
 func (h *history) do(c Command) Result {
+	if h.edit != nil {
+		h.edit(WithoutToken(c))
+	}
 	encoded := c.AppendTo(nil)
 	h.remember(encoded)
 	var results []Result
@@ -263,7 +268,6 @@ func (h *history) do(c Command) Result {
 			h.noteEffect(feature, true)
 		}
 	} else {
-		h.refusals += r.Detail + "\n"
 		h.log("      %v %s", r.Code, r.Detail)
 	}
 	h.used = nil
@@ -283,6 +287,9 @@ func isSeenByUsers(c Command, r Result) bool {
 
 // send is do for a client or worker, which supplies missing chunks and repeats its command.
 func (h *history) send(token string, c Command) bool {
+	if h.avoids(c) {
+		return false
+	}
 	r := h.do(WithToken(token, c))
 	if r.Code == Missing && !h.happens("abandoned upload", 4) {
 		if !r.Passing {
@@ -296,11 +303,20 @@ func (h *history) send(token string, c Command) bool {
 	return r.Code == OK
 }
 
+// avoids reports whether a command would lead to a situation that the plan does not allow.
+func (h *history) avoids(c Command) bool {
+	if !h.plan.allows("ID of a removed task") && slices.ContainsFunc(claimedIDs(c), h.isDismissed) {
+		return true
+	}
+	return !h.plan.allows("removed failure of a job") && h.isFailureOfJob(removedBy(c))
+}
+
 // request sends a command of the action's user, and reports whether the farm has accepted it.
 func (h *history) request(c Command) bool { return h.send(h.actor, c) }
 
 // follow passes the effects of a command to the workers and the promises.
 func (h *history) follow(c Command, r Result) {
+	h.eventCount++
 	e := &event{command: c, result: r, effects: h.s.Effects()}
 	for _, r := range h.replicas[1:] {
 		if other := r.state.Effects(); !slices.EqualFunc(e.effects, other, sameEffect) {

@@ -109,6 +109,15 @@ func (p *plan) has(feature string) bool {
 	return isOfSubject || (!p.subject.isPure && d.roll(feature, 100) < percent)
 }
 
+// allows is like has for a situation that needs no luck: each plan has it, unless the plan is pure
+// or was made without it. The comparison of levels avoids situations in this way.
+func (p *plan) allows(situation string) bool {
+	if p.subject.isPure {
+		return p.has(situation)
+	}
+	return !slices.Contains(p.off, situation)
+}
+
 // without returns a copy of the plan that lacks further features.
 func (p *plan) without(features ...string) *plan {
 	q := *p

@@ -40,7 +40,13 @@ var (
 )
 
 func (h *history) stepID() string { return h.stepIDFrom(plainStepIDs) }
-func (h *history) loopID() string { return h.stepIDFrom(loopIDs) }
+
+func (h *history) loopID() string {
+	if !h.plan.allows("second loop") {
+		return h.stepIDFrom(loopIDs[:1])
+	}
+	return h.stepIDFrom(loopIDs)
+}
 
 func (h *history) stepIDFrom(usual []string) string {
 	if h.uses("borrowed ID", 6) {
@@ -150,12 +156,15 @@ func (h *history) runLoop(id string) bool {
 	}
 	c.Task = h.code("", c.Group[0])
 	c.Task.Namespace = ""
+	if !h.plan.allows("loop with retries") {
+		c.Task.Retries = 0
+	}
 	if h.uses("store now and then", 2) {
 		c.StoreEvery = oneOf(h, "interval", second/2000, 60*second, 60*second)
 		c.Rounds += uint64(2 + h.roll("further rounds", 8))
 	}
 	if x := h.s.StepInfo(id, nil); x != nil && x.Rounds > 0 {
-		if x.State == Running && !h.uses("repeated loop", 4) {
+		if !h.plan.allows("continued loop") || (x.State == Running && !h.uses("repeated loop", 4)) {
 			return false
 		}
 		c.Rounds += x.Done

@@ -23,7 +23,9 @@ import (
 //	workers, reports           what workers and the code on them do
 //	messages, placement        the promises that hold at all times
 //	ending                     the promise that all work finishes, or is a problem
-//	levels, intended           the comparison with the last released level
+//	levels, view               the comparison of two adjacent levels
+//	intended, level10, …       the form of an intended difference, and those of each level
+//	evidence, sightings        the facts from which these compute their expected values
 //	faults                     faults of a release that the promises must reveal
 //
 // A new feature is a row in the actions of its subject, in taskOptions, in setbacks or in deeds.

@@ -77,6 +77,11 @@ func (h *history) offer(worker string) Offer {
 func (h *history) startWorker(name string) bool {
 	c := h.ableWorker(name, name == "h")
 	c.Slots, c.Offer = uint32(1+h.roll("slots", 3)), h.offer(name)
+	if !h.plan.allows("scarce workers") {
+		const plenty = 100
+		c.Slots = plenty
+		c.Offer.Amounts = resources.Amounts{CPUs: plenty, Memory: plenty * resources.GiB, Counted: map[string]uint32{"licence": plenty}}
+	}
 	if name != "w0" && h.uses("worker without the label", 2) {
 		c.Has = slices.DeleteFunc(c.Has, func(x string) bool { return x == rareLabel })
 	}

@@ -1,0 +1,99 @@
+package scheduler_test
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/work/kinds"
+	"farm/internal/work/source"
+	. "farm/scheduler"
+)
+
+var level11 = levelPair{
+	newer:       11,
+	newFeatures: []string{},
+	avoided:     []string{"ID of a removed task"},
+	rows: []intendedDifference{{
+		reason:      "the ID of a removed task that is no batch is as good as a new one",
+		ordinaryUse: "TestJobKeepsItsRemovedFailure",
+		needs:       "add a task to a job, removed failure of a job, ID of a removed task, subtasks, subtask with an ID, subtask in the job, scarce workers",
+		expect:      expectFreedIDs,
+	}, {
+		reason:      "other work with the ID of a removed batch is refused",
+		ordinaryUse: "TestRemovedBatchOrResultKeepsItsID",
+		needs:       "map, failure, remove, removed failure of a job, submit, borrowed ID, ID of a removed task",
+		expect:      expectRefusedID,
+	}, {
+		reason:      "the error that a request returns uses only the retries of its sender",
+		ordinaryUse: "TestErrorsOfOtherTasksUseLentRetries",
+		needs:       "loop, objects, message, request, request in a loop, message with options, retries, loop with retries, failure, scarce workers",
+		expect:      expectSingleAnswer,
+	}, {
+		reason:      "an interrupted step keeps a cancelled cell that may have begun, and must not run twice",
+		ordinaryUse: "TestInterruptedStepRunsItsCancelledCellsAgain",
+		needs:       "step, interrupted step, repetition after Ctrl-C, part that runs once, scarce workers",
+		expect:      expectUnrepeatedCells,
+	}},
+}
+
+// isBatch reports whether a task has the ID of a batch of its job.
+func isBatch(t *TaskRecord) bool { return strings.HasPrefix(t.ID, t.Job+".") }
+
+// expectFreedIDs lets the older level create the tasks under other IDs. It knows no sealed jobs and
+// no tasks with results for some inputs.
+func expectFreedIDs(e *evidence, want view) {
+	const mark = "renamed-"
+	isFreed := func(c *Submit) bool { return e.isDismissed(c.ID) && !isBatch(e.s.Task(c.ID)) }
+	if !slices.ContainsFunc(submissionsIn(e.command), isFreed) {
+		return
+	}
+	renamed := e.replayedOnce(func(command Command) {
+		for _, c := range submissionsIn(command) {
+			if isFreed(c) {
+				c.ID = mark + c.ID
+			}
+		}
+	})
+	for f, value := range renamed {
+		isReplaced := renamed[fact{taskState, mark + f.name}] != ""
+		if !isReplaced {
+			want[fact{f.aspect, strings.TrimPrefix(f.name, mark)}] = strings.ReplaceAll(value, mark, "")
+		}
+	}
+}
+
+func expectRefusedID(e *evidence, want view) {
+	c, submits := e.command.(*Submit)
+	if !submits || e.result.Code != Duplicate || !e.isDismissed(c.ID) {
+		return
+	}
+	if t := e.s.Task(c.ID); isBatch(t) && t.Job != c.Job {
+		e.wantRefusal(want, Conflict)
+	}
+}
+
+// expectSingleAnswer lets the older level get the error as one that allows no retry.
+func expectSingleAnswer(e *evidence, want view) {
+	c, isReport := e.accepted().(*Complete)
+	if !isReport || c.Status != Failure || !strings.HasPrefix(c.Cause, kinds.ReturnedError) {
+		return
+	}
+	t := e.seen.tasks[stableID(c.Task)]
+	if t.Source() != source.Request || t.Failures <= t.asked.Retries {
+		return
+	}
+	e.wantAll(want, e.replayedOnce(func(c Command) { c.(*Complete).Status = Permanent }))
+}
+
+func expectUnrepeatedCells(e *evidence, want view) {
+	c, opens := e.accepted().(*OpenStep)
+	if !opens {
+		return
+	}
+	for _, t := range e.removed() {
+		isCancelledCell := t.step == c.ID && t.Parent == "" && t.State == Cancelled
+		if isCancelledCell && t.Attempt > 0 && t.Options.FailAfterLosses == 1 {
+			e.wantUnchanged(want, t.TaskRecord)
+		}
+	}
+}
