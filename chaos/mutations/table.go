@@ -156,4 +156,4 @@ var mutations = append([]mutation{
 		name: "sealed", what: "farm writes to a full segment of the log after a crash", test: "TestLogSurvivesEveryCrash", pkg: "./replica/consensus",
 		edits: []edit{{"replica/consensus/walstore.go", "	if err := repairTail(dir, meta, segmentSize); err != nil {", "	if err := error(nil); err != nil {"}},
 	},
-}, slices.Concat(testedMutations, chunkFileMutations, retentionMutations, changeMutations, objectMutations)...)
+}, slices.Concat(testedMutations, chunkFileMutations, retentionMutations, changeMutations, objectMutations, levelMutations)...)
