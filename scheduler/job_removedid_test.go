@@ -169,6 +169,9 @@ func TestRetryTakesTheIDOfARemovedReplacement(t *testing.T) {
 	s := newRemovedRow(t, freedIDs)
 	s.do(retryOfRow("first"))
 	s.end("row/r1", Permanent)
+	s.do(&Replace{Job: "first", Round: 2, Task: "row/r1", Last: true, Items: []Replacement{{ID: "row/r2"}}})
+	s.end("row/r2", Permanent)
+	s.do(&RemoveTask{ID: "row/r2"})
 	s.mapOne("second", rowTask("second", "new"))
 	s.end("row", Permanent)
 	s.refused(retryOfRow("second"), Conflict, "farm task remove --force row/r1")
@@ -237,8 +240,8 @@ func TestStepTakesTheIDOfARemovedTask(t *testing.T) {
 	s.wantTask("row", `running in "" with new`)
 }
 
-// The replacement has run the work, or is parked.
-func TestReplacedTaskKeepsItsIDUntilItIsRemoved(t *testing.T) {
+// A removal of all parked tasks leaves a replaced one out.
+func TestReplacedTaskKeepsItsIDUntilItsReplacementIsRemoved(t *testing.T) {
 	s := newScene(t, 4)
 	s.do(&RaiseLevel{freedIDs})
 	s.mapOne("first", rowTask("first", "old"))
@@ -247,6 +250,53 @@ func TestReplacedTaskKeepsItsIDUntilItIsRemoved(t *testing.T) {
 	s.mapOne("second", rowTask("second", "old"))
 	s.wantState("second.0", Succeeded)
 	s.wantTask("row", `failed in "first" with old`)
+
+	s.end("row/r1", Permanent)
+	s.do(&RemoveTask{ID: "row/r1"})
+	s.mapOne("third", rowTask("third", "old"))
+	s.wantTask("row", `running in "third" with old`)
+	s.wantTask("row/r1", "nothing")
+	s.wantParked(0)
+}
+
+func TestRemovedTaskKeepsItsIDForItsReplacement(t *testing.T) {
+	for name, continueRetry := range map[string]func(*scene){
+		"it runs":          func(*scene) {},
+		"it has succeeded": func(s *scene) { s.end("row/r1", Success) },
+		"it is parked":     func(s *scene) { s.end("row/r1", Permanent) },
+		"a second retry has succeeded": func(s *scene) {
+			s.end("row/r1", Permanent)
+			s.do(&RemoveTask{ID: "row/r1"})
+			s.do(&Replace{Job: "first", Round: 2, Task: "row/r1", Last: true, Items: []Replacement{{ID: "row/r2"}}})
+			s.end("row/r2", Success)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRemovedRow(t, freedIDs)
+			s.do(retryOfRow("first"))
+			continueRetry(s)
+			s.mapOne("second", rowTask("second", "old"))
+			s.wantCounts("second", "1 tasks, 1 succeeded, 0 failed")
+			s.mapOne("third", rowTask("third", "other"))
+			s.wantState("third.0", Failed)
+			s.refused(rowTask("", "old"), Conflict, "still needs")
+			s.wantTask("row", `failed in "first" with old`)
+		})
+	}
+}
+
+func TestNewTaskReplacesARemovedTaskWithItsRemovedReplacement(t *testing.T) {
+	for name, status := range map[string]Status{"it has failed": Permanent, "it has succeeded": Success} {
+		t.Run(name, func(t *testing.T) {
+			s := newRemovedRow(t, freedIDs)
+			s.do(retryOfRow("first"))
+			s.end("row/r1", status)
+			s.do(&PurgeTask{ID: "row/r1"})
+			s.mapOne("second", rowTask("second", "old"))
+			s.wantTask("row", `running in "second" with old`)
+			s.wantTask("row/r1", "nothing") // so no retry of the first job runs the row too
+		})
+	}
 }
 
 func TestRemovedIDDoesNotHideAHeldUniqueKey(t *testing.T) {

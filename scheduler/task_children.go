@@ -158,7 +158,7 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 		return refuse(Invalid, "a task can submit cells and calls only")
 	case b.has(c.ID) && !isChosen:
 		return refuse(Invalid, "the id %s is derived twice", c.ID)
-	case isChosen && holder.isRemovedFromJob(s.Level):
+	case isChosen && holder.isRemovedFromJob(s.Level) && !s.retention.guardsReplacement(holder):
 		return keptByJob(holder)
 	case (there || b.has(c.ID)) && isChosen:
 		return s.sameWork(c, holder, b)

@@ -177,7 +177,7 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 
 // checkRetried returns ErrNotFound if the retry of a job with failures has had to leave some of them out.
 func (c *Client) checkRetried(ctx context.Context, before record.Job, after *Job) error {
-	const remedy = "start a new job for their inputs; --keep (Keep) lets tasks stay longer"
+	const remedy = "unless a new task with the same ID has done the work, start a new job for their inputs; --keep (Keep) lets tasks stay longer"
 	switch {
 	case after.Failed+after.FoldFailed == 0:
 		return nil

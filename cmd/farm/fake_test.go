@@ -188,7 +188,8 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 	case *api.Call_RetryJob:
 		return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: op.RetryJob.Id, State: "running", Inputs: 8, Done: 5, Retries: 1, Created: 1_000_000_000}}}
 	case *api.Call_ListFailures:
-		return &api.Reply{Result: &api.Reply_Failures{Failures: &api.FailureList{Failures: []*api.Failure{
+		lost := map[string]uint64{"expired": 1}[op.ListFailures.Job]
+		return &api.Reply{Result: &api.Reply_Failures{Failures: &api.FailureList{Lost: lost, Failures: []*api.Failure{
 			{Task: "bad.4", Position: 7, Input: []byte(`{"n":7}`), Error: &api.TaskError{Kind: "panic", Message: "no"}},
 			{Task: "bad.0/fold", Fold: true, Error: &api.TaskError{Kind: "cancelled"}}}}}}
 	case *api.Call_CancelJob:

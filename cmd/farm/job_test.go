@@ -33,6 +33,8 @@ func TestJobCommands(t *testing.T) {
 	}
 	run("job", "retry", "--json", "bad").check(t, 0, `{"id":"bad","state":"running","total":0,"succeeded":0,"failed":0,"inputs":8,"done":5,"retries":1,"created":"1970-01-01T00:00:01Z"}`+"\n", "")
 	run("job", "failures", "bad").check(t, 0, "7\t{\"n\":7}\tpanic: no\tbad.4\nfold\t\tcancelled\tbad.0/fold\n", "")
+	run("job", "failures", "expired").check(t, 1, "7\t{\"n\":7}\tpanic: no\tbad.4\nfold\t\tcancelled\tbad.0/fold\n",
+		"farm: failures of job expired: not found: farm no longer keeps 1 of the failed tasks\n")
 	run("job", "failures", "--json", "bad").check(t, 0, `{"task":"bad.4","position":7,"input":{"n":7},"error":{"kind":"panic","message":"no"}}`+"\n"+
 		`{"task":"bad.0/fold","position":0,"fold":true,"error":{"kind":"cancelled","message":""}}`+"\n", "")
 }

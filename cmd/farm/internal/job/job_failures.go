@@ -32,10 +32,13 @@ func (a *actions) jobFailuresCommand() *cli.Command {
 
 func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
 	var failed, cancelled []failureRow
+	var lost error // some failures are gone, which must not hide the others
 	defer a.noteJobEnd(ctx, conn, id)
 	for f, err := range conn.JobHandle(id).Failures(ctx) {
 		switch {
 		case errors.Is(err, tasks.ErrIncomplete): // the last element
+		case errors.Is(err, tasks.ErrNotFound) && len(failed)+len(cancelled) > 0:
+			lost = err
 		case err != nil:
 			return err
 		case asJSON:
@@ -51,7 +54,7 @@ func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, 
 	if !asJSON {
 		a.printFailures(failed, cancelled)
 	}
-	return nil
+	return lost
 }
 
 // failureRow is a row of "farm job failures".

@@ -114,6 +114,7 @@ import "mapped$ROUND" "second$ROUND"
 farm get "mapped$ROUND" rows
 mend "retried$ROUND"
 farm job retry "retried$ROUND-first" >/dev/null && farm job wait "retried$ROUND-first"; farm get "retried$ROUND" rows
+import "retried$ROUND" "third$ROUND" >/dev/null; farm get "retried$ROUND" rows
 
 ## interrupted-step
 #: since 0.9
