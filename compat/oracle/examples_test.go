@@ -113,6 +113,7 @@ var ownPlaces = strings.NewReplacer(
 	"10.0.0.1:7401", "$FARM_ADDR",
 	"/var/lib/farm", "data",
 	"/var/backups/farm", "backups",
+	"--data n1,n2,n3", `--data "$(stopped_farm)"`,
 	"01ARZ3NDEKTSV4RRFFQ69G5FAV", "$ID",
 	"farm1-run-…", "$TOKEN",
 	"1..1000", "1..10",

@@ -96,6 +96,13 @@ prepare() {
 	esac
 } >/dev/null
 
+# stopped_farm prints the folder of a local farm that has run a cell, and has ended.
+stopped_farm() (
+	unset FARM_ADDR
+	cd "$(mktemp -d -p "$ROOT/work")" || return # in the project, the command would find the running farm
+	farm exec sales 'total := 42' >/dev/null && echo "$PWD/.farm"
+)
+
 # settled succeeds if no task runs or is about to run.
 settled() {
 	[ "$(farm status -o '{{.tasks.queued}} {{.tasks.running}}')" = '0 0' ]
