@@ -187,8 +187,8 @@ var mutations = []mutation{
 		`byTask[task]) > 0 }`,
 		`byTask[task]) > 1 }`}}, []string{"progress"}, "1"},
 	{"a finished task can be submitted again", false, []edit{{"scheduler/task_submit.go",
-		`if t := s.Task(c.ID); t != nil {`,
-		`if t := s.tasks.byID[c.ID]; t != nil {`}}, []string{"durable", "once"}, "1"},
+		`if t := existing; t != nil {`,
+		`if t := existing; t != nil && !t.State.Final() {`}}, []string{"durable", "once"}, "1"},
 	{"a change is applied twice", false, []edit{{"scheduler/task_attempt.go",
 		`		s.keepChanges(n, t, c)`,
 		`		s.keepChanges(n, t, c)
@@ -341,7 +341,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "38"},
 	{"farm accepts the submissions of a failed attempt", false, []edit{{"scheduler/task_attempt.go",
 		`	default:
 		t.Failures++
-		t.addFailure(decodeFailure(c.Cause), c.Cause)`,
+		f := decodeFailure(c.Cause)`,
 		`	default:
 		for _, x := range c.Submits {
 			if s.Task(x.ID) == nil {
@@ -349,10 +349,10 @@ func (p *position) applyClaim`}}, []string{"disk"}, "38"},
 			}
 		}
 		t.Failures++
-		t.addFailure(decodeFailure(c.Cause), c.Cause)`}}, []string{"once", "durable"}, "1"},
+		f := decodeFailure(c.Cause)`}}, []string{"once", "durable"}, "1"},
 	{"two submissions with the same ID run twice", false, []edit{{"scheduler/task_children.go",
-		`there := s.Task(c.ID) != nil;`,
-		`there := s.tasks.byID[c.ID] != nil;`}}, []string{"once", "durable"}, "1"},
+		`holder, isChosen := s.Task(c.ID),`,
+		`holder, isChosen := s.tasks.byID[c.ID],`}}, []string{"once", "durable"}, "1"},
 	{"the submissions of a task are lost", false, []edit{{"scheduler/task_attempt.go",
 		`			s.createTask(child, t, t.subtaskToken())`,
 		`			_ = child`}}, []string{"once"}, "1"},

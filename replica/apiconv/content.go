@@ -15,7 +15,6 @@ import (
 	"farm/internal/command/shell"
 	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/scheduler"
@@ -131,26 +130,10 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 // same message can have different encodings.
 func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 	for _, c := range submits {
-		t := s.Task(c.ID)
-		if t == nil || OtherTask(t, c) != "" {
-			continue
-		}
-		// The submission may replace a removed task, and must then keep its own settings, such as the engine.
-		if body := t.ReadBody(); mayAnswer(t, s.Level) || isSameMessage(body, c.Body) {
-			c.Body = body
+		if t := s.Task(c.ID); t != nil && OtherTask(t, c) == "" {
+			c.Body = t.ReadBody()
 		}
 	}
-}
-
-// isSameMessage reports whether two bodies of tasks differ at most in their encoding.
-func isSameMessage(a, b []byte) bool {
-	var x, y api.Work
-	return proto.Unmarshal(a, &x) == nil && proto.Unmarshal(b, &y) == nil && proto.Equal(&x, &y)
-}
-
-// mayAnswer reports whether a task, which can be nil, keeps a submission with its ID from being new work.
-func mayAnswer(t *scheduler.TaskRecord, level uint64) bool {
-	return t != nil && (t.Handling() != scheduler.Dismissed || !feature.FreedIDs.In(level))
 }
 
 // keepBody replaces the body in a command by the body of the existing schedule, if both
