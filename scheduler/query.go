@@ -59,7 +59,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
 	run := uint64(s.workers.running - s.secondAttempts)
-	return Counts{uint64(len(s.tasks.byID)) - run, run, s.Succeeded, s.Failed, s.Cancelled}
+	return Counts{Queued: uint64(len(s.tasks.byID)) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
 }
 
 // Now returns the log time in unix nanoseconds.

@@ -67,7 +67,7 @@ func (h *history) recordLive(s *State, c Command, effects []Effect) {
 		}
 	case *Retry:
 		again := slices.ContainsFunc(effects, func(e Effect) bool { return e.Kind == TaskEnded && e.Task.ID == c.ID })
-		if !h.ended[c.ID] || s.tasks.byID[c.ID] == nil && !again {
+		if !h.ended[c.ID] || (s.tasks.byID[c.ID] == nil && !again) {
 			return
 		}
 		delete(h.ended, c.ID)

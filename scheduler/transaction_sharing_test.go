@@ -294,7 +294,7 @@ func checkTasksInLines(s *State) error {
 					return err
 				}
 			}
-			if s.tasks.byID[t.ID] != t || t.Home() != name && !slices.Contains(t.places, n) {
+			if s.tasks.byID[t.ID] != t || (t.Home() != name && !slices.Contains(t.places, n)) {
 				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
 			}
 		}
