@@ -25,7 +25,10 @@ const notForUsers = "It is not meant for users."
 
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
-var needed = map[string][]string{}
+var needed = map[string][]string{
+	"the leader compares a submission only with a task that keeps its ID": {"scheduler.State.HolderOf"},
+	"the leader marks the output that a journal lacks":                    {"scheduler.Journal.BeginsLate"},
+}
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.
 func checkNewNames(t *testing.T, old, current map[string]*types.Package) {

@@ -73,12 +73,12 @@ func (l *jobTable) jobKeeps(t *TaskRecord, level uint64) bool {
 }
 
 // dismissFailure removes a task that its job keeps. The created files go, unless they belong to results.
-func (s *State) dismissFailure(t *TaskRecord) {
+func (r *retentionStore) dismissFailure(t *TaskRecord) {
 	if t.OutputFiles() != nil && t.inputsDone == 0 {
-		s.blobs.files.release(t.Options.files, 0)
+		r.blobs.files.release(t.Options.files, 0)
 		t.Options.files = nil
 	}
-	s.retention.setHandling(t, Dismissed)
+	r.setHandling(t, Dismissed)
 }
 
 // setHandling changes the record of a finished task, which keeps its place and its expiry.

@@ -1,6 +1,6 @@
 package scheduler
 
-import "fmt"
+import "strings"
 
 // A job keeps the record of a removed failure (see job_failure.go), but the user may have removed the
 // task to free its ID. So a new task with that ID replaces the record.
@@ -11,56 +11,99 @@ import "fmt"
 // new task can do other work, or fail too. Its retry finds that task gone, and repeats nothing.
 //
 // After the retry, the task row-3/r1 has the work, so row-3 keeps its ID, and the second map leaves that
-// row out. If the user removes the failed row-3/r1, a new task row-3 replaces both records.
+// row out. If the user removes row-3/r1, a new task row-3 replaces both records.
 //
 // A job cannot do without its batches and folds, or without results. Such a record stays, and other
 // work with its ID is refused. Below the level freedIDs, each record keeps its ID.
 
-// yieldsID reports whether a new task can replace the record of a task, which can be nil.
-func (r *retentionStore) yieldsID(t *TaskRecord, level uint64) bool {
-	if level >= freedIDs && t != nil && t.handling == Replaced {
-		x := r.replacementOf(t)
-		return x.isRemovedFromJob(level) && r.yieldsID(x, level)
+// idHold says what the record of a task does to a submission with its ID.
+type idHold uint8
+
+const (
+	answering idHold = iota // the submission is a repetition, as with any task
+	yielding                // the submission replaces the record
+	refusing                // its work is undone, but a new task cannot take it over
+)
+
+// holdOf returns answering if t is nil.
+func (r *retentionStore) holdOf(t *TaskRecord, level uint64) idHold {
+	hasFailedInJob := t != nil && t.Job != "" && (t.State == Failed || t.State == Cancelled)
+	if level < freedIDs || !hasFailedInJob {
+		return answering
 	}
-	if !t.isRemovedFromJob(level) || t.FoldOf != "" || t.stallsLoop() {
-		return false
-	}
-	if _, isBatch := firstInputOf(t.ID, t.Job); isBatch {
-		return false
-	}
+	_, isBatch := firstInputOf(t.ID, t.Job)
+	isNeeded := isBatch || t.FoldOf != "" || t.stallsLoop()
 	u, awaitsRetry := r.unfinished.get(t.Job, t)
-	if !awaitsRetry { // no record tells any more whether a client's task has results for some inputs
-		return t.Parent != "" && !r.guardsReplacement(t)
+	switch {
+	case !awaitsRetry && !isNeeded && t.Parent != "":
+		return r.holdOfReplaced(t)
+	case t.handling != Dismissed:
+		return answering
+	case isNeeded, u.hasResults():
+		return refusing
+	case !awaitsRetry: // no record tells any more whether a client's task has results for some inputs
+		return refusing
 	}
-	return !u.hasResults()
+	return yielding
 }
 
-// guardsReplacement reports whether the work of a subtask has passed to a task that nobody has removed.
-func (r *retentionStore) guardsReplacement(t *TaskRecord) bool {
-	x := r.replacementOf(t)
-	return x != nil && x.handling == Unhandled
+// holdOfReplaced is holdOf for a subtask that no retry of its job will handle.
+func (r *retentionStore) holdOfReplaced(t *TaskRecord) idHold {
+	if t.State == Failed && t.handling == Unhandled { // it is parked
+		return answering
+	}
+	x := r.replacementsOf(t)
+	switch {
+	case x.removed != nil && x.areParts: // the other inputs can have results
+		return refusing
+	case x.someStay:
+		return answering
+	case x.removed == nil && t.handling == Unhandled: // it was cancelled, and nobody has removed anything
+		return answering
+	}
+	return yielding
 }
 
-// replacementOf returns the newest task that the retries of a job have created for a subtask, or nil.
-func (r *retentionStore) replacementOf(t *TaskRecord) *TaskRecord {
-	j := r.job(t.Job)
-	if j == nil || t.Parent == "" {
-		return nil
-	}
-	for round := j.Round; round > 0; round-- {
-		if x := r.task(fmt.Sprintf("%s/r%d", t.ID, round)); x != nil && x.replaces(t) {
-			return x
+// replacements describes the tasks that have the work of a subtask after the retries of its job.
+type replacements struct {
+	someStay bool        // one of them is not removed
+	removed  *TaskRecord // one that is removed, and that a further retry would run
+	areParts bool        // each has one of several inputs, with an ID such as row-3/0/r1
+}
+
+func (r *retentionStore) replacementsOf(t *TaskRecord) (all replacements) {
+	prefix := "t/" + t.ID + "/"
+	var finished []*TaskRecord
+	r.rec.Scan(prefix, "", func(key string, record []byte) bool {
+		x := mustTask(record)
+		if x.Parent != t.Parent || x.FoldOf != "" || !x.replaces(t) {
+			return true
+		}
+		finished = append(finished, x)
+		all.areParts = strings.Contains(key[len(prefix):], "/")
+		return all.areParts || x.State != Succeeded // its own subtasks follow, and can be many
+	})
+	all.someStay = r.live.descendants[t.ID] > 0
+	for _, x := range finished {
+		awaitsRetry := r.unfinished.has(x.Job, x)
+		isSuperseded := x.handling != Unhandled || (x.State == Cancelled && !awaitsRetry)
+		if x.handling == Dismissed && awaitsRetry {
+			all.removed = x
+		} else if !isSuperseded {
+			all.someStay = true
 		}
 	}
-	return nil
+	return all
 }
 
-// isRemovedFromJob reports whether the rules of this file apply to a task, which can be nil.
-func (t *TaskRecord) isRemovedFromJob(level uint64) bool {
-	return level >= freedIDs && t != nil && t.handling == Dismissed
+// yieldsID reports whether a new task can replace the record of a task, which can be nil.
+func (r *retentionStore) yieldsID(t *TaskRecord, level uint64) bool {
+	return r.holdOf(t, level) == yielding
 }
 
-// holderOf returns the task that has an ID, or nil if a new task can take that ID.
+// HolderOf returns the task that has an ID, or nil if a new task can take that ID.
+func (s *State) HolderOf(id string) *TaskRecord { return s.retention.holderOf(id, s.Level) }
+
 func (r *retentionStore) holderOf(id string, level uint64) *TaskRecord {
 	if t := r.task(id); !r.yieldsID(t, level) {
 		return t
@@ -97,8 +140,8 @@ func (r *retentionStore) freeID(replaced *TaskRecord, at moment) {
 		return
 	}
 	// A further retry of the job would repeat the work of the new task.
-	if x := r.replacementOf(replaced); r.yieldsID(x, at.level) {
-		r.freeID(x, at)
+	if x := r.replacementsOf(replaced).removed; x != nil {
+		r.freeID(x.in(r.rec), at)
 	}
 	r.removeRetained(replaced)
 	r.releaseFinished(replaced, at)
@@ -111,8 +154,8 @@ func (r *retentionStore) freeIDOfSubtask(c *Submit, at moment) {
 	}
 }
 
-// keptByJob refuses other work with the ID of a removed task that cannot be replaced. No list shows
-// that task, so nobody would notice that the work has not run.
+// keptByJob refuses other work with the ID of a task that cannot be replaced. No list shows the
+// removed failure, so nobody would notice that the work has not run.
 func keptByJob(t *TaskRecord) Result {
 	return refuse(Conflict, "job %s still needs its removed task %s: use another ID", t.Job, t.ID)
 }

@@ -174,8 +174,6 @@ func TestRetryTakesTheIDOfARemovedReplacement(t *testing.T) {
 	s.do(&RemoveTask{ID: "row/r2"})
 	s.mapOne("second", rowTask("second", "new"))
 	s.end("row", Permanent)
-	s.refused(retryOfRow("second"), Conflict, "farm task remove --force row/r1")
-	s.do(&PurgeTask{ID: "row/r1"})
 
 	first := retryOfRow("second")
 	first.Last = false
@@ -240,25 +238,6 @@ func TestStepTakesTheIDOfARemovedTask(t *testing.T) {
 	s.wantTask("row", `running in "" with new`)
 }
 
-// A removal of all parked tasks leaves a replaced one out.
-func TestReplacedTaskKeepsItsIDUntilItsReplacementIsRemoved(t *testing.T) {
-	s := newScene(t, 4)
-	s.do(&RaiseLevel{freedIDs})
-	s.mapOne("first", rowTask("first", "old"))
-	s.end("row", Permanent)
-	s.do(retryOfRow("first"))
-	s.mapOne("second", rowTask("second", "old"))
-	s.wantState("second.0", Succeeded)
-	s.wantTask("row", `failed in "first" with old`)
-
-	s.end("row/r1", Permanent)
-	s.do(&RemoveTask{ID: "row/r1"})
-	s.mapOne("third", rowTask("third", "old"))
-	s.wantTask("row", `running in "third" with old`)
-	s.wantTask("row/r1", "nothing")
-	s.wantParked(0)
-}
-
 func TestRemovedTaskKeepsItsIDForItsReplacement(t *testing.T) {
 	for name, continueRetry := range map[string]func(*scene){
 		"it runs":          func(*scene) {},
@@ -279,24 +258,68 @@ func TestRemovedTaskKeepsItsIDForItsReplacement(t *testing.T) {
 			s.wantCounts("second", "1 tasks, 1 succeeded, 0 failed")
 			s.mapOne("third", rowTask("third", "other"))
 			s.wantState("third.0", Failed)
-			s.refused(rowTask("", "old"), Conflict, "still needs")
+			s.refused(rowTask("", "old"), Duplicate, "")
 			s.wantTask("row", `failed in "first" with old`)
 		})
 	}
 }
 
-func TestNewTaskReplacesARemovedTaskWithItsRemovedReplacement(t *testing.T) {
-	for name, status := range map[string]Status{"it has failed": Permanent, "it has succeeded": Success} {
+func TestNewTaskReplacesASubtaskWhoseReplacementIsRemoved(t *testing.T) {
+	fail := func(s *scene) { s.end("row", Permanent) }
+	remove := func(s *scene) {
+		fail(s)
+		s.do(&RemoveTask{ID: "row"})
+	}
+	cancel := func(s *scene) {
+		s.do(&Cancel{ID: "row"})
+		s.end("row", Stopped)
+		s.wantState("row", Cancelled)
+	}
+	for name, c := range map[string]struct {
+		endRow      func(*scene)
+		replacement Status
+	}{
+		"both have failed":                     {fail, Permanent},
+		"both have failed, and are removed":    {remove, Permanent},
+		"the subtask was cancelled":            {cancel, Permanent},
+		"the replacement has succeeded":        {fail, Success},
+		"the removed subtask has been retried": {remove, Success},
+	} {
 		t.Run(name, func(t *testing.T) {
-			s := newRemovedRow(t, freedIDs)
+			s := newScene(t, 4)
+			s.do(&RaiseLevel{freedIDs})
+			s.mapOne("first", rowTask("first", "old"))
+			c.endRow(s)
 			s.do(retryOfRow("first"))
-			s.end("row/r1", status)
-			s.do(&PurgeTask{ID: "row/r1"})
+			s.end("row/r1", c.replacement)
 			s.mapOne("second", rowTask("second", "old"))
-			s.wantTask("row", `running in "second" with old`)
+			s.wantCounts("second", "1 tasks, 1 succeeded, 0 failed")
+
+			s.do(&PurgeTask{ID: "row/r1"})
+			s.mapOne("third", rowTask("third", "old"))
+			s.wantTask("row", `running in "third" with old`)
 			s.wantTask("row/r1", "nothing") // so no retry of the first job runs the row too
+			s.wantParked(0)
 		})
 	}
+}
+
+// A retry gives each input its own task.
+func TestReplacedSubtaskWithSeveralInputsKeepsItsID(t *testing.T) {
+	s := newRemovedRow(t, freedIDs)
+	s.do(&Replace{Job: "first", Round: 1, Task: "row", Last: true, Items: []Replacement{{ID: "row/0/r1"}, {ID: "row/1/r1"}}})
+	s.mapOne("running", rowTask("running", "old"))
+	s.wantCounts("running", "1 tasks, 1 succeeded, 0 failed")
+
+	s.end("row/0/r1", Success)
+	s.end("row/1/r1", Permanent)
+	s.mapOne("parked", rowTask("parked", "old"))
+	s.wantCounts("parked", "1 tasks, 1 succeeded, 0 failed")
+
+	s.do(&RemoveTask{ID: "row/1/r1"})
+	s.mapOne("removed", rowTask("removed", "old"))
+	s.wantCounts("removed", "1 tasks, 0 succeeded, 1 failed")
+	s.wantTask("row", `failed in "first" with old`)
 }
 
 func TestRemovedIDDoesNotHideAHeldUniqueKey(t *testing.T) {

@@ -39,11 +39,12 @@ type retentionStore struct {
 
 // liveWork has the parts of State that tell whether a finished task is still needed. retentionStore only reads them.
 type liveWork struct {
-	tasks      taskTable
-	jobs       *jobTable
-	unfolded   map[string]bool
-	folds      map[string]int // see liveList.folds
-	dependents map[string]int // see dependencies.count
+	tasks       taskTable
+	jobs        *jobTable
+	unfolded    map[string]bool
+	folds       map[string]int // see liveList.folds
+	descendants map[string]int // see liveList.descendants
+	dependents  map[string]int // see dependencies.count
 }
 
 func newRetentionStore(rec Records, live liveWork, blobs *blobStore, checkpoints *checkpointList) retentionStore {

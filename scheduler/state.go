@@ -298,7 +298,7 @@ func emptyState(rec Records) *State {
 		placement:    p,
 		pulled:       map[*NamespaceRecord]*TaskRecord{},
 		tasks:        taskTable{rec: rec, byID: map[string]*TaskRecord{}},
-		live:         liveList{folds: map[string]int{}},
+		live:         liveList{folds: map[string]int{}, descendants: map[string]int{}},
 		jobs:         jobTable{rec: rec, open: map[string]*Job{}},
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
@@ -307,7 +307,8 @@ func emptyState(rec Records) *State {
 	s.checkpoints.files = &s.blobs.files
 	s.steps.journals = journalStore{rec: rec, files: &s.blobs.files}
 	s.memory.backlogs.byKey = map[ownerKey]*backlogOwner{}
-	live := liveWork{tasks: s.tasks, jobs: &s.jobs, unfolded: s.unfolded, folds: s.live.folds, dependents: s.dependencies.count}
+	live := liveWork{tasks: s.tasks, jobs: &s.jobs, unfolded: s.unfolded, folds: s.live.folds,
+		descendants: s.live.descendants, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.steps = &s.steps
 	s.Level = FirstLevel

@@ -150,7 +150,8 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 		return r
 	}
 	holder, isChosen := s.Task(c.ID), validID(c.ID, s.Level)
-	if isChosen && s.retention.yieldsID(holder, s.Level) {
+	hold := s.retention.holdOf(holder, s.Level)
+	if isChosen && hold == yielding {
 		holder = nil
 	}
 	switch there := holder != nil; {
@@ -158,7 +159,7 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 		return refuse(Invalid, "a task can submit cells and calls only")
 	case b.has(c.ID) && !isChosen:
 		return refuse(Invalid, "the id %s is derived twice", c.ID)
-	case isChosen && holder.isRemovedFromJob(s.Level) && !s.retention.guardsReplacement(holder):
+	case isChosen && hold == refusing:
 		return keptByJob(holder)
 	case (there || b.has(c.ID)) && isChosen:
 		return s.sameWork(c, holder, b)

@@ -36,15 +36,8 @@ func (l *liveList) add(t *TaskRecord) {
 
 func (l *liveList) countDescendant(t *TaskRecord, by int) {
 	root, _, derived := strings.Cut(t.ID, "/")
-	if !derived || t.Parent == "" {
-		return
-	}
-	if l.descendants == nil {
-		l.descendants = map[string]int{}
-	}
-	l.descendants[root] += by
-	if l.descendants[root] == 0 {
-		delete(l.descendants, root)
+	if derived && t.Parent != "" {
+		addToCount(l.descendants, root, by)
 	}
 }
 

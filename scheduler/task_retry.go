@@ -275,7 +275,7 @@ func (s *State) discard(c *RemoveTask) Result {
 // discardFailed removes a finished task that has passed the checks.
 func (s *State) discardFailed(t *TaskRecord) Result {
 	if s.jobs.jobKeeps(t, s.Level) {
-		s.dismissFailure(t)
+		s.retention.dismissFailure(t)
 		return Result{Code: OK, Order: t.Order}
 	}
 	s.steps.uncountFailure(t, s.Clock)

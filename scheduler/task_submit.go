@@ -12,7 +12,7 @@ func (s *State) submit(c *Submit, by string) Result {
 		if c.Step != "" && t.isOfOtherStep(c.Step) {
 			return takenByStep(t)
 		}
-		if t.isRemovedFromJob(s.Level) && c.Job != t.Job {
+		if c.Job != t.Job && s.retention.holdOf(t, s.Level) == refusing {
 			return keptByJob(t)
 		}
 		s.blobs.dropRepeatedInput(t, c)

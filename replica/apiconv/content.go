@@ -130,7 +130,7 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 // same message can have different encodings.
 func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 	for _, c := range submits {
-		if t := s.Task(c.ID); t != nil && OtherTask(t, c) == "" {
+		if t := s.HolderOf(c.ID); t != nil && OtherTask(t, c) == "" {
 			c.Body = t.ReadBody()
 		}
 	}

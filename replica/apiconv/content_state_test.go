@@ -2,7 +2,6 @@ package apiconv
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"testing"
 
@@ -27,7 +26,7 @@ func TestConflictBeginsWithTheEarlierTask(t *testing.T) {
 	}
 }
 
-func TestRemovedTaskLendsOnlyItsEncoding(t *testing.T) {
+func TestRemovedTaskLendsItsBodyToNoNewTask(t *testing.T) {
 	encode := func(work *api.Work) []byte {
 		body, err := proto.Marshal(work)
 		if err != nil {
@@ -35,22 +34,21 @@ func TestRemovedTaskLendsOnlyItsEncoding(t *testing.T) {
 		}
 		return body
 	}
-	source, engine := encode(&api.Work{Source: "1"}), encode(&api.Work{Engine: "vm"})
-	old := slices.Concat(source, engine)
-
+	old, asked := encode(&api.Work{Source: "1", Engine: "yaegi"}), encode(&api.Work{Source: "1"})
 	w := newJobWorld(t, 1, scheduler.NewestLevel)
+	bodyOfSubmission := func() []byte {
+		c := &scheduler.Submit{ID: "row", Kind: scheduler.Run, Body: asked}
+		ReuseBodies(w.State, []*scheduler.Submit{c})
+		return c.Body
+	}
 	w.do(&scheduler.OpenJob{ID: "first"})
 	w.do(&scheduler.Submit{ID: "row", Job: "first", Kind: scheduler.Run, Inputs: 1, Body: old})
 	w.do(&scheduler.Complete{Task: "row", Attempt: 1, Worker: "w", Incarnation: 1, Status: scheduler.Permanent})
-	w.do(&scheduler.RemoveTask{ID: "row"})
-
-	reordered := &scheduler.Submit{ID: "row", Kind: scheduler.Run, Body: slices.Concat(engine, source)}
-	withoutEngine := &scheduler.Submit{ID: "row", Kind: scheduler.Run, Body: source}
-	ReuseBodies(w.State, []*scheduler.Submit{reordered, withoutEngine})
-	if !bytes.Equal(reordered.Body, old) {
-		t.Error("the scheduler would take another encoding for other work")
+	if !bytes.Equal(bodyOfSubmission(), old) {
+		t.Error("the scheduler would take the repetition for other work")
 	}
-	if !bytes.Equal(withoutEngine.Body, source) {
+	w.do(&scheduler.RemoveTask{ID: "row"})
+	if !bytes.Equal(bodyOfSubmission(), asked) {
 		t.Error("the new task gets the engine of the removed one")
 	}
 }

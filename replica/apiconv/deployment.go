@@ -196,7 +196,7 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 // whose value it would get. If the token by cannot read the deployment, any value counts as another, so that it cannot try guesses.
 func CheckArguments(s *scheduler.State, c *scheduler.Submit, asked map[string]string, by string) error {
 	d := s.DeploymentOf(c.Namespace)
-	if d == nil || kindOf(c.Options).Name != kinds.Program || mayAnswer(s.Task(c.ID), s.Level) {
+	if d == nil || kindOf(c.Options).Name != kinds.Program || s.HolderOf(c.ID) != nil {
 		return nil
 	}
 	fixed, isSecret := workOf(d).GetArgs(), !seesDeployment(s, by, d.Pattern)
