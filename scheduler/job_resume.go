@@ -145,8 +145,8 @@ func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
 
 // countLostResults counts a failed fold for a job that ends although some results have expired before
 // a retry could fold them.
-func (u unfinishedTasks) countLostResults(j *Job, level uint64) {
-	if level >= WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(u.list(j.ID, 0, 1)) > 0 {
+func (l unfinishedTasks) countLostResults(j *Job, level uint64) {
+	if level >= WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.list(j.ID, 0, 1)) > 0 {
 		j.Folds++
 		j.FoldFailed++
 	}

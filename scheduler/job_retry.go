@@ -121,12 +121,12 @@ func unfinishedKey(job string, order uint64) string {
 
 // countInputs updates a job that counts its inputs after the end of a task. It records the task
 // if a retry must handle it.
-func (u unfinishedTasks) countInputs(j *Job, t *TaskRecord, owed bool) {
+func (l unfinishedTasks) countInputs(j *Job, t *TaskRecord, owed bool) {
 	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
 		j.Done += t.inputsDone
 	}
 	if t.State != Succeeded || owed {
-		u.add(j, t, owed)
+		l.add(j, t, owed)
 	}
 }
 
