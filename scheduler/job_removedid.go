@@ -157,5 +157,5 @@ func (r *retentionStore) freeIDOfSubtask(c *Submit, at moment) {
 // keptByJob refuses other work with the ID of a task that cannot be replaced. No list shows the
 // removed failure, so nobody would notice that the work has not run.
 func keptByJob(t *TaskRecord) Result {
-	return refuse(Conflict, "job %s still needs its removed task %s: use another ID", t.Job, t.ID)
+	return refuse(Conflict, "job %s still needs its removed task %s: retry that job, or use another ID", t.Job, t.ID)
 }
