@@ -28,6 +28,7 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"the leader compares a submission only with a task that keeps its ID": {"scheduler.State.HolderOf"},
 	"the leader marks the output that a journal lacks":                    {"scheduler.Journal.BeginsLate"},
+	"the leader lends the arguments of a loop without stretches":          {"scheduler.Draft.Lender"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

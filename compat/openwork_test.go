@@ -27,6 +27,10 @@ var worksOfLevel11 = []changedWork{
 		before: "15", across: "15", after: "15",
 	},
 	{
+		what: "the arguments of messages after the end of --store-every", begin: beginLentArgument, finish: finishLentArgument,
+		before: `"x"`, across: `"xxx"`, after: `"xxx"`,
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},

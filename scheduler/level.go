@@ -409,6 +409,9 @@ const (
 	// unrepeatedCells is the level from which an interrupted step does not repeat a cell with the loss
 	// limit 1 that may have begun. See removeInterruptedCell.
 	unrepeatedCells = 11
+	// lastingArguments is the level from which a loop remembers its --store-every even if no stretch has
+	// begun. See lendsArguments.
+	lastingArguments = 11
 )
 
 // RaiseLevel raises the feature level.

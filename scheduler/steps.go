@@ -106,6 +106,7 @@ type stepProgress struct {
 
 	interrupted bool   // the client of a plain step has cancelled its cells
 	repaired    bool   // the trails of a loop include a repair
+	hadInterval bool   // a command has taken OpenStep.StoreEvery from a loop
 	continued   uint64 // counters.Order at the last command that has continued a loop
 
 	undone   bool

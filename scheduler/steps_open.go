@@ -251,6 +251,9 @@ func (s *State) repeatLoop(c *OpenStep, x *stepRecord) Result {
 	}
 	s.steps.reopen(x, s.Clock)
 	s.namespaces.markResets(x)
+	if losesInterval := x.stretch.every != 0 && c.StoreEvery == 0; losesInterval && s.Level >= lastingArguments {
+		x.hadInterval = true
+	}
 	x.stretch.setInterval(c.StoreEvery, isStill)
 	x.rounds, x.stopping = c.Rounds, false
 	if s.Level >= restartedScripts {

@@ -362,8 +362,9 @@ func (x *stepRecord) record() []byte {
 // Tags of the fields at the end of a step's record. A field that is zero is left out, so earlier
 // releases can read the record of a step that uses nothing new.
 const (
-	tagStretch = 10
-	tagRestart = 20
+	tagStretch     = 10
+	tagRestart     = 20
+	tagHadInterval = 25
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
@@ -375,6 +376,9 @@ func (x *stepRecord) appendTagged(b []byte) []byte {
 		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.continued), x.interrupted), x.repaired)
 		b = wire.AppendBytes(wire.AppendUint(b, tagRestart), value)
 	}
+	if x.hadInterval {
+		b = wire.AppendBytes(wire.AppendUint(b, tagHadInterval), nil)
+	}
 	return b
 }
 
@@ -385,6 +389,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 		x.stretch.read(value)
 	case tagRestart:
 		x.continued, x.interrupted, x.repaired = value.Uint(), value.Bool(), value.Bool()
+	case tagHadInterval:
+		x.hadInterval = true
 	default:
 		return wire.ErrCorrupt
 	}

@@ -47,14 +47,21 @@ type Draft struct {
 	Count   uint64  // tasks of the stretch that run in the namespace before this one
 	Stores  bool    // the task runs no code, and reports the changes of the whole stretch
 	Cell    *Submit // of the loop, if it has OpenStep.StoreEvery and the task runs in its group; do not change it
+	Lender  *Submit // that cell, if the task gets its arguments
 }
+
+// lendsArguments reports whether a loop has or has had OpenStep.StoreEvery. Its messages may then read
+// the arguments of its cells. A command without the flag must not take these away, because the
+// receivers would read empty texts, and compute a wrong result.
+func (x *stepRecord) lendsArguments() bool { return x.stretch.isUsed() || x.hadInterval }
 
 // DraftOf returns the draft of a running task. It is zero for most tasks.
 func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	x := s.steps.of(t)
-	if x == nil || !x.stretch.isUsed() || !x.has(t.Namespace) {
+	if x == nil || !x.lendsArguments() || !x.has(t.Namespace) {
 		return d
 	}
+	d.Lender = x.task
 	h := &x.stretch
 	if h.every != 0 || h.isOpen() {
 		d.Cell = x.task

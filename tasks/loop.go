@@ -185,7 +185,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	var err error
 	if t.ID == "" {
 		t.ID = NewID()
-	} else if shown, err = v.warnBeforeLoop(ctx, t.ID); err != nil {
+	} else if shown, err = v.warnBeforeLoop(ctx, &t, &o); err != nil {
 		return nil, err
 	}
 	x, err := v.openLoop(ctx, t, o)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/api"
 	"farm/internal/work/feature"
@@ -28,8 +29,8 @@ func (n *Namespace) warnOfUnfinishedLoop(ctx context.Context) {
 // overwritten them, or they are the results of a removed loop. A loop can run for hours, so its
 // report would come too late. The result has the warnings that an interface has shown, which the
 // report must not repeat.
-func (v *View) warnBeforeLoop(ctx context.Context, id string) (shown []string, err error) {
-	x, err := v.c.findStep(ctx, id, true)
+func (v *View) warnBeforeLoop(ctx context.Context, t *Task, o *StepOptions) (shown []string, err error) {
+	x, err := v.c.findStep(ctx, t.ID, true)
 	if refusesRecord(err) { // the request that opens the loop has the better error
 		return nil, nil
 	}
@@ -37,8 +38,11 @@ func (v *View) warnBeforeLoop(ctx context.Context, id string) (shown []string, e
 		return nil, err
 	}
 	if x.GetRounds() == 0 {
-		v.warnOfRemovedLoop(ctx, id)
+		v.warnOfRemovedLoop(ctx, t.ID)
 		return nil, nil
+	}
+	if x.StoreEvery != 0 && o.StoreEvery == 0 {
+		v.c.warnOfLostInterval(ctx, x, t, o)
 	}
 	for _, warning := range stepWarnings(x) {
 		if remark.Tell(ctx, warning) {
@@ -48,6 +52,27 @@ func (v *View) warnBeforeLoop(ctx context.Context, id string) (shown []string, e
 		}
 	}
 	return shown, nil
+}
+
+// warnOfLostInterval names the consequences of a command that lacks the StoreEvery of its loop.
+func (c *Client) warnOfLostInterval(ctx context.Context, x *api.Step, t *Task, o *StepOptions) {
+	hasEnded := x.Agreed || x.Done >= uint64(o.Rounds)
+	staysFailed := State(x.State) == Failed && o.Resume == nil
+	if hasEnded || staysFailed {
+		return
+	}
+	if State(x.State) == Running { // the user may only want to watch
+		tellOrWarn(ctx, "warning: this command lacks --store-every (StoreEvery), so loop %s stores after each task from now on; "+
+			"to keep its speed, repeat the command with --store-every %v", x.Id, time.Duration(x.StoreEvery))
+	}
+	if len(t.Args) == 0 {
+		return
+	}
+	// An error recurs in the request that opens the loop.
+	if keeps, err := c.conn.Has(ctx, feature.LastingArguments); err == nil && !keeps {
+		tellOrWarn(ctx, "warning: without --store-every (StoreEvery), the messages of loop %s can lack its --arg (Args) "+
+			"below feature level %d: if they read an argument, the result is wrong", x.Id, feature.LastingArguments.Level())
+	}
 }
 
 // warnOfRemovedLoop warns if a new loop would build on the results of a removed loop with its ID.

@@ -554,7 +554,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		d := s.DraftOf(t)
 		a.Step.Stretch, a.Step.Draft, a.Step.Stores = d.Stretch, d.Count, d.Stores
 		a.Step.MayRepeat = d.Cell != nil
-		a.Work = x.loopArgs.lend(d.Cell, a.Work)
+		a.Work = x.loopArgs.lend(d.Lender, a.Work)
 	}
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)

@@ -10,9 +10,9 @@ import (
 	"farm/scheduler"
 )
 
-// loopArgs lends the arguments of a loop with --store-every to the messages in its group. A process
-// of a program serves only tasks with equal arguments. Without them, each message would need a second
-// process, and the one with the draft would have to encode its fields in each round.
+// loopArgs lends the arguments of a loop that has or has had --store-every to the messages in its group.
+// A process of a program serves only tasks with equal arguments. Without them, each message would need
+// a second process, and the one with the draft would have to encode its fields in each round.
 type loopArgs struct {
 	cell    []byte // body of the last loop
 	encoded []byte // an api.Work with only its arguments

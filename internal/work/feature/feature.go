@@ -87,8 +87,9 @@ const (
 	RestartedScripts // an interrupted step runs again, and a loop can skip a failed message
 	DefaultEngine    // a request can name the engine for an empty namespace
 
-	FreedIDs        // a new task can take the ID of a removed task of a job
-	UnrepeatedParts // an interrupted step repeats no part with the loss limit 1 that may have begun
+	FreedIDs         // a new task can take the ID of a removed task of a job
+	UnrepeatedParts  // an interrupted step repeats no part with the loss limit 1 that may have begun
+	LastingArguments // the messages of a loop keep its arguments when it loses StoreEvery
 
 	count
 )
@@ -178,8 +179,9 @@ var table = [count]struct {
 	RestartedScripts: {level: 10},
 	DefaultEngine:    {10, "FARM_ENGINE=yaegi needs", "unset it and use --engine (Engine)"},
 
-	FreedIDs:        {level: 11},
-	UnrepeatedParts: {level: 11},
+	FreedIDs:         {level: 11},
+	UnrepeatedParts:  {level: 11},
+	LastingArguments: {level: 11},
 }
 
 // Level returns the first feature level that has the feature.
