@@ -31,6 +31,10 @@ var worksOfLevel11 = []changedWork{
 		before: `"x"`, across: `"xxx"`, after: `"xxx"`,
 	},
 	{
+		what: "the series of a loop", begin: beginSeries, finish: finishSeries,
+		before: "[{1 1} {2 4} {3 9}]", across: "[{1 1} {2 4} {3 9}]", after: "[{1 1} {2 4} {3 9}]",
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},

@@ -87,6 +87,7 @@ func checkStoredLab(t *testing.T, stopped *dev) {
 		farm := stopped.startFolder(t, "n1")
 		checkStoredStretches(t, farm)
 		checkStoredJournals(t, farm)
+		checkStoredValuesOfAToken(t, farm)
 		checkStoredScript(t, farm)
 		checkStoredRepairs(t, farm)
 		checkStoredLatecomers(t, farm)
@@ -167,6 +168,30 @@ func checkStoredJournals(t *testing.T, farm *dev) {
 			t.Errorf("the file %s of a loop has %q, not %q", name, got, want)
 		}
 	}
+}
+
+// addToken creates a token for the field step.token.
+func (d *dev) addToken(t *testing.T, name, role, namespaces string) {
+	token, err := d.command(t, "token", "create", "--role", role, "--ns", namespaces, name).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.writeFile(t, name+".token", string(token), 0o600, 0)
+}
+
+// checkStoredValuesOfAToken reads a series without scopes with a token that has patterns.
+func checkStoredValuesOfAToken(t *testing.T, farm *dev) {
+	farm.addToken(t, "intern", "read", "stopped*")
+	const rounds = "{{range .series}}{{.round}} {{end}}"
+	whole := shows("values without an import", "1 2 3 ", rounds, "stopped")
+	newest := shows("values beside a forbidden import", "3 ", rounds, "stopped")
+	whole.token, newest.token = "intern", "intern"
+	farm.follow(t, []step{
+		whole,
+		prints("other namespace", anything, "exec", "payroll", "Salary := 7"),
+		prints("its import", "7", "exec", "stopped0", `import "ns/payroll"; payroll.Salary`),
+		newest,
+	})
 }
 
 // checkStoredScript repeats a script whose setup is older than the retention of ordinary tasks.

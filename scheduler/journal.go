@@ -15,6 +15,7 @@ import (
 //	journal_outcome.go  how these parts come out of a report
 //	journal_expiry.go   the end of a journal
 //	journal_query.go    what clients read
+//	journal_rights.go   what a token with patterns sees of that
 //
 // A journal follows three events: journalReport, journalStored and journalDropped. No rule of tasks
 // reads it. It stays on disk, so it needs no memory, and a replica that restarts has nothing to load.
@@ -90,7 +91,11 @@ func (j *journal) save() {
 	for _, n := range j.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	j.rec.Put(journalHeadKey(j.serial), wire.AppendString(wire.AppendString(b, j.value.text), j.storedValue.text))
+	b = wire.AppendString(wire.AppendString(b, j.value.text), j.storedValue.text)
+	if j.value.scope != "" || j.storedValue.scope != "" { // only from level 11 on
+		b = wire.AppendString(wire.AppendString(b, j.value.scope), j.storedValue.scope)
+	}
+	j.rec.Put(journalHeadKey(j.serial), b)
 }
 
 // find returns the journal of a loop, or nil.
@@ -106,6 +111,9 @@ func (l *journalStore) find(serial uint64) *journal {
 			*n = r.Uint()
 		}
 		j.value.text, j.storedValue.text = r.String(), r.String()
+		if len(r.Rest()) > 0 {
+			j.value.scope, j.storedValue.scope = r.String(), r.String()
+		}
 	})
 	return j
 }
@@ -153,7 +161,7 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, level uint64) {
 		j.addWarnings(o.warnings(from, t.isCell()))
 	}
 	if hasValue {
-		j.addValue(x.round, o.value)
+		j.addValue(x.round, o.value, t.scopeOfValue(level))
 	}
 	if hasFiles {
 		j.addBundle(&JournalBundle{Round: x.round, Namespace: t.Namespace, Files: *c.Files, loop: x.id, names: string(o.fileNames)})

@@ -42,8 +42,12 @@ func (e *JournalEntry) append(b []byte) []byte {
 }
 
 func readJournalEntry(r *wire.Reader) JournalEntry {
-	return JournalEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(),
-		Scope: Scope{By: r.String(), Namespace: r.String(), Queue: r.String(), Needs: readStrings(r), Imports: readStrings(r)}}
+	return JournalEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(), Scope: readScopeKey(r)}
+}
+
+// readScopeKey is the opposite of Scope.AppendKey.
+func readScopeKey(r *wire.Reader) Scope {
+	return Scope{By: r.String(), Namespace: r.String(), Queue: r.String(), Needs: readStrings(r), Imports: readStrings(r)}
 }
 
 // addOutput adds the output of a task, as copies of an entry that names the task.

@@ -18,7 +18,7 @@ type JournalQuery struct {
 
 // Journal has the output, warnings, values and files of a loop's rounds.
 type Journal struct {
-	Value      string // newest value of the first namespace's cell; JSON unless it is cut or has no JSON
+	Value      string // newest value of the first namespace's cell that the token sees; JSON unless it is cut or has no JSON
 	ValueRound uint64 // 0 if there is no value
 	Warnings   []JournalEntry
 	FileBytes  uint64
@@ -48,28 +48,18 @@ func (s *State) Journal(id string, token *Token, q JournalQuery) *Journal {
 	if j == nil { // it has expired, or the level is too low
 		return &Journal{LostRound: x.done, LacksFiles: x.done > 0, BeginsLate: x.done > 0}
 	}
-	v := &Journal{Value: j.value.text, ValueRound: j.value.round, Warnings: j.warnings(), FileBytes: j.fileBytes, LostRound: j.lostRound}
+	v := &Journal{Warnings: j.warnings(), FileBytes: j.fileBytes, LostRound: j.lostRound}
 	v.BeginsLate = j.firstRound > 1
 	if q.Output {
 		j.readOutput(v, q)
 	}
-	if q.Series {
-		j.readSeries(v)
-	}
+	j.readValues(v, newValueFilter(token, x, j, &s.namespaces, s.tasks), q.Series)
 	if q.Files {
 		j.readBundles(v, q.FromBundle)
 	}
 	v.Warnings = slices.DeleteFunc(v.Warnings, token.hidesEntry)
 	v.Output = slices.DeleteFunc(v.Output, token.hidesEntry)
 	return v
-}
-
-// hidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can be
-// nil. The messages of a loop can leave its group.
-func (t *Token) hidesEntry(e JournalEntry) bool {
-	isNote := e.Kind == entryDropped || e.Kind == entryMoreWarnings
-	hasPatterns := t != nil && !t.Unrestricted()
-	return hasPatterns && !isNote && !t.Sees(e.Scope)
 }
 
 func (j *journal) readOutput(v *Journal, q JournalQuery) {
@@ -86,14 +76,26 @@ func (j *journal) readOutput(v *Journal, q JournalQuery) {
 	v.MoreOutput = v.NextEntry < j.nextEntry
 }
 
-func (j *journal) readSeries(v *Journal) {
-	j.rec.Scan(j.key(journalValuePrefix), "", func(key string, record []byte) bool {
-		v.SeriesRounds = append(v.SeriesRounds, numberInKey(key))
-		v.SeriesValues = append(v.SeriesValues, string(record[1:]))
-		return true
-	})
-	if newest := j.value; newest.round > 0 && !j.hasPointFor(newest.round) && isNumber([]byte(newest.text)) {
-		v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, newest.round), append(v.SeriesValues, newest.text)
+// readValues fills in the newest value that a filter passes, and if asked, the series.
+func (j *journal) readValues(v *Journal, filter *valueFilter, withSeries bool) {
+	newest := j.value
+	hidesNewest := newest.round > 0 && filter.hides(newest)
+	var series []roundValue
+	if withSeries || hidesNewest {
+		series = slices.DeleteFunc(j.series(), filter.hides)
+	}
+	switch {
+	case hidesNewest && len(series) > 0:
+		newest = series[len(series)-1]
+	case hidesNewest:
+		newest = roundValue{}
+	}
+	v.Value, v.ValueRound = newest.text, newest.round
+	if !withSeries {
+		return
+	}
+	for _, point := range series {
+		v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, point.round), append(v.SeriesValues, point.text)
 	}
 }
 

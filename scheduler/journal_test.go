@@ -127,7 +127,7 @@ func TestSeriesIsThinned(t *testing.T) {
 	s := newJournalScene(t, loopJournals, 1, 1)
 	j := s.state.steps.journals.of(s.state.steps.open["l"])
 	for round := uint64(1); round <= 1_000_000; round++ {
-		j.addValue(round, fmt.Append(nil, round))
+		j.addValue(round, fmt.Append(nil, round), "")
 		if round != maxPoints && round != maxPoints+1 {
 			continue
 		}

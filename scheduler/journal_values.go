@@ -1,5 +1,7 @@
 package scheduler
 
+import "farm/internal/wire"
+
 // A journal keeps the newest value of the first namespace's cell, and a series of earlier values
 // that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it would
 // exceed maxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it has
@@ -15,6 +17,38 @@ const (
 type roundValue struct {
 	round uint64
 	text  string
+	scope string // of the cell, from Scope.AppendKey; empty below the level scopedValues
+}
+
+// scopedPointVersion is the format of a point with a scope.
+const scopedPointVersion = 2
+
+func (v roundValue) pointRecord() []byte {
+	if v.scope == "" {
+		return append([]byte{recordVersion}, v.text...)
+	}
+	return append(wire.AppendString([]byte{scopedPointVersion}, v.scope), v.text...)
+}
+
+func readPoint(key string, record []byte) roundValue {
+	v, r := roundValue{round: numberInKey(key)}, wire.NewReader(record)
+	if r.Byte() == scopedPointVersion {
+		v.scope = r.String()
+	}
+	v.text = string(r.Rest())
+	return v
+}
+
+// series returns the points, and then the newest value if that is a further number.
+func (j *journal) series() (list []roundValue) {
+	j.rec.Scan(j.key(journalValuePrefix), "", func(key string, record []byte) bool {
+		list = append(list, readPoint(key, record))
+		return true
+	})
+	if newest := j.value; newest.round > 0 && !j.hasPointFor(newest.round) && isNumber([]byte(newest.text)) {
+		list = append(list, newest)
+	}
+	return list
 }
 
 // strideFor returns the smallest stride whose series reaches a round.
@@ -36,15 +70,15 @@ func isNumber(value []byte) bool {
 func (j *journal) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
 
 // addValue records a value, which is not empty.
-func (j *journal) addValue(round uint64, value []byte) {
+func (j *journal) addValue(round uint64, value []byte, scope string) {
 	for ; j.stride < strideFor(round); j.stride *= 2 {
 		for i := uint64(1); i < maxPoints; i += 2 {
 			j.rec.Delete(j.numberedKey(journalValuePrefix, 1+i*j.stride))
 		}
 	}
-	j.value = roundValue{round, clipText(value, maxValueBytes)}
+	j.value = roundValue{round: round, text: clipText(value, maxValueBytes), scope: scope}
 	if j.hasPointFor(round) && isNumber(value) {
-		j.rec.Put(j.numberedKey(journalValuePrefix, round), append([]byte{recordVersion}, value...))
+		j.rec.Put(j.numberedKey(journalValuePrefix, round), j.value.pointRecord())
 	}
 }
 

@@ -412,6 +412,8 @@ const (
 	// lastingArguments is the level from which a loop remembers its --store-every even if no stretch has
 	// begun. See lendsArguments.
 	lastingArguments = 11
+	// scopedValues is the level from which a journal records the scope of each value. See journal_rights.go.
+	scopedValues = 11
 )
 
 // RaiseLevel raises the feature level.
