@@ -304,6 +304,7 @@ const (
 	ChangeStep_INTERRUPT   ChangeStep_Change = 40 // the client cancels its cells, and the next OpenStep lets them run again. From feature level 10
 	ChangeStep_SKIP        ChangeStep_Change = 41 // id names a failed message, without which its loop continues. From feature level 10
 	ChangeStep_RESUME      ChangeStep_Change = 50 // continues a stopped or failed loop with its own code and options, if the token owns it
+	ChangeStep_RECEIVE     ChangeStep_Change = 60 // the client has written files of a loop, which may then give way on low disks. From feature level 11
 )
 
 // Enum value maps for ChangeStep_Change.
@@ -317,6 +318,7 @@ var (
 		40: "INTERRUPT",
 		41: "SKIP",
 		50: "RESUME",
+		60: "RECEIVE",
 	}
 	ChangeStep_Change_value = map[string]int32{
 		"UNSPECIFIED": 0,
@@ -327,6 +329,7 @@ var (
 		"INTERRUPT":   40,
 		"SKIP":        41,
 		"RESUME":      50,
+		"RECEIVE":     60,
 	}
 )
 
@@ -19449,6 +19452,8 @@ type ChangeStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Change        ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
+	Journal       []byte                 `protobuf:"bytes,60,opt,name=journal,proto3" json:"journal,omitempty"`                          // for RECEIVE: LoopJournal.id
+	NextBundle    uint64                 `protobuf:"varint,61,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"` // for RECEIVE: the client has all bundles below this number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19495,6 +19500,20 @@ func (x *ChangeStep) GetChange() ChangeStep_Change {
 		return x.Change
 	}
 	return ChangeStep_UNSPECIFIED
+}
+
+func (x *ChangeStep) GetJournal() []byte {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
+func (x *ChangeStep) GetNextBundle() uint64 {
+	if x != nil {
+		return x.NextBundle
+	}
+	return 0
 }
 
 type GetStep struct {
@@ -19565,7 +19584,8 @@ type JournalQuery struct {
 	LastEntries   uint64                 `protobuf:"varint,3,opt,name=last_entries,json=lastEntries,proto3" json:"last_entries,omitempty"` // unless it is 0, the output begins with at most so many entries
 	Series        bool                   `protobuf:"varint,4,opt,name=series,proto3" json:"series,omitempty"`
 	Files         bool                   `protobuf:"varint,5,opt,name=files,proto3" json:"files,omitempty"`
-	FromBundle    uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"` // LoopJournal.next_bundle of an earlier answer
+	FromBundle    uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"`         // LoopJournal.next_bundle of an earlier answer
+	KnowsGaveWay  bool                   `protobuf:"varint,7,opt,name=knows_gave_way,json=knowsGaveWay,proto3" json:"knows_gave_way,omitempty"` // the client reads LoopJournal.gave_way; otherwise such a query fails
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19642,21 +19662,32 @@ func (x *JournalQuery) GetFromBundle() uint64 {
 	return 0
 }
 
+func (x *JournalQuery) GetKnowsGaveWay() bool {
+	if x != nil {
+		return x.KnowsGaveWay
+	}
+	return false
+}
+
 // LoopJournal has what a loop keeps of its rounds, from feature level 10.
 type LoopJournal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Output        []*LoopEntry           `protobuf:"bytes,1,rep,name=output,proto3" json:"output,omitempty"`
-	FirstEntry    uint64                 `protobuf:"varint,2,opt,name=first_entry,json=firstEntry,proto3" json:"first_entry,omitempty"` // above from_entry if the farm has dropped output in between
-	NextEntry     uint64                 `protobuf:"varint,3,opt,name=next_entry,json=nextEntry,proto3" json:"next_entry,omitempty"`
-	MoreOutput    bool                   `protobuf:"varint,4,opt,name=more_output,json=moreOutput,proto3" json:"more_output,omitempty"`               // a further query gets more at once
-	SeriesRounds  []uint64               `protobuf:"varint,5,rep,packed,name=series_rounds,json=seriesRounds,proto3" json:"series_rounds,omitempty"`  // at most 1000 evenly spaced rounds, and the newest one
-	SeriesValues  []float64              `protobuf:"fixed64,6,rep,packed,name=series_values,json=seriesValues,proto3" json:"series_values,omitempty"` // Step.value in these rounds, where it was a number
-	Files         []*LoopFiles           `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`                                            // of stored rounds, the oldest first. Later files replace earlier ones
-	NextBundle    uint64                 `protobuf:"varint,8,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"`
-	MoreFiles     bool                   `protobuf:"varint,9,opt,name=more_files,json=moreFiles,proto3" json:"more_files,omitempty"`
-	LacksFiles    bool                   `protobuf:"varint,10,opt,name=lacks_files,json=lacksFiles,proto3" json:"lacks_files,omitempty"` // files from from_bundle on can be missing, up to Step.files_lost_round
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Output       []*LoopEntry           `protobuf:"bytes,1,rep,name=output,proto3" json:"output,omitempty"`
+	FirstEntry   uint64                 `protobuf:"varint,2,opt,name=first_entry,json=firstEntry,proto3" json:"first_entry,omitempty"` // above from_entry if the farm has dropped output in between
+	NextEntry    uint64                 `protobuf:"varint,3,opt,name=next_entry,json=nextEntry,proto3" json:"next_entry,omitempty"`
+	MoreOutput   bool                   `protobuf:"varint,4,opt,name=more_output,json=moreOutput,proto3" json:"more_output,omitempty"`               // a further query gets more at once
+	SeriesRounds []uint64               `protobuf:"varint,5,rep,packed,name=series_rounds,json=seriesRounds,proto3" json:"series_rounds,omitempty"`  // at most 1000 evenly spaced rounds, and the newest one
+	SeriesValues []float64              `protobuf:"fixed64,6,rep,packed,name=series_values,json=seriesValues,proto3" json:"series_values,omitempty"` // Step.value in these rounds, where it was a number
+	Files        []*LoopFiles           `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`                                            // of stored rounds, the oldest first. Later files replace earlier ones
+	NextBundle   uint64                 `protobuf:"varint,8,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"`
+	MoreFiles    bool                   `protobuf:"varint,9,opt,name=more_files,json=moreFiles,proto3" json:"more_files,omitempty"`
+	LacksFiles   bool                   `protobuf:"varint,10,opt,name=lacks_files,json=lacksFiles,proto3" json:"lacks_files,omitempty"` // files from from_bundle on can be missing, up to Step.files_lost_round
+	// From feature level 11.
+	Id              []byte `protobuf:"bytes,11,opt,name=id,proto3" json:"id,omitempty"`                                                   // for ChangeStep; if it changes, the numbers begin anew
+	ReceivedBundles uint64 `protobuf:"varint,12,opt,name=received_bundles,json=receivedBundles,proto3" json:"received_bundles,omitempty"` // the greatest ChangeStep.next_bundle so far
+	GaveWay         bool   `protobuf:"varint,13,opt,name=gave_way,json=gaveWay,proto3" json:"gave_way,omitempty"`                         // files from from_bundle on are missing, up to Step.files_gave_way_round
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LoopJournal) Reset() {
@@ -19755,6 +19786,27 @@ func (x *LoopJournal) GetMoreFiles() bool {
 func (x *LoopJournal) GetLacksFiles() bool {
 	if x != nil {
 		return x.LacksFiles
+	}
+	return false
+}
+
+func (x *LoopJournal) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *LoopJournal) GetReceivedBundles() uint64 {
+	if x != nil {
+		return x.ReceivedBundles
+	}
+	return 0
+}
+
+func (x *LoopJournal) GetGaveWay() bool {
+	if x != nil {
+		return x.GaveWay
 	}
 	return false
 }
@@ -19905,6 +19957,7 @@ func (x *LoopFiles) GetNumber() uint64 {
 // ListLoops asks for the running, failed and recently stopped loops.
 type ListLoops struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Finished      bool                   `protobuf:"varint,1,opt,name=finished,proto3" json:"finished,omitempty"` // the answer has LoopList.finished instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19939,6 +19992,13 @@ func (*ListLoops) Descriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
+func (x *ListLoops) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
 // Step describes a plain step or a loop. It is empty if the farm has no record that the token sees.
 type Step struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -19970,13 +20030,15 @@ type Step struct {
 	FailedRound   uint64 `protobuf:"varint,37,opt,name=failed_round,json=failedRound,proto3" json:"failed_round,omitempty"`      // a task has failed in this round, and the rounds after done were dropped; otherwise 0
 	StoresBecause string `protobuf:"bytes,38,opt,name=stores_because,json=storesBecause,proto3" json:"stores_because,omitempty"` // the reason why recent rounds were stored in spite of store_every, or empty
 	// What a loop keeps of its rounds, from feature level 10. Not in a LoopList.
-	Value          string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's cell: JSON, unless it is long or not finite
-	ValueRound     uint64       `protobuf:"varint,51,opt,name=value_round,json=valueRound,proto3" json:"value_round,omitempty"`
-	Warnings       []*LoopEntry `protobuf:"bytes,52,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // the first occurrence of each
-	KeepsFiles     bool         `protobuf:"varint,53,opt,name=keeps_files,json=keepsFiles,proto3" json:"keeps_files,omitempty"` // as in Work
-	FileBytes      uint64       `protobuf:"varint,54,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
-	FilesLostRound uint64       `protobuf:"varint,55,opt,name=files_lost_round,json=filesLostRound,proto3" json:"files_lost_round,omitempty"` // files of the rounds up to this one can be missing
-	Journal        *LoopJournal `protobuf:"bytes,56,opt,name=journal,proto3" json:"journal,omitempty"`
+	Value             string       `protobuf:"bytes,50,opt,name=value,proto3" json:"value,omitempty"` // the newest value of the first namespace's cell: JSON, unless it is long or not finite
+	ValueRound        uint64       `protobuf:"varint,51,opt,name=value_round,json=valueRound,proto3" json:"value_round,omitempty"`
+	Warnings          []*LoopEntry `protobuf:"bytes,52,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // the first occurrence of each
+	KeepsFiles        bool         `protobuf:"varint,53,opt,name=keeps_files,json=keepsFiles,proto3" json:"keeps_files,omitempty"` // as in Work
+	FileBytes         uint64       `protobuf:"varint,54,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	FilesLostRound    uint64       `protobuf:"varint,55,opt,name=files_lost_round,json=filesLostRound,proto3" json:"files_lost_round,omitempty"` // files of the rounds up to this one can be missing
+	Journal           *LoopJournal `protobuf:"bytes,56,opt,name=journal,proto3" json:"journal,omitempty"`
+	OutputBytes       uint64       `protobuf:"varint,57,opt,name=output_bytes,json=outputBytes,proto3" json:"output_bytes,omitempty"`
+	FilesGaveWayRound uint64       `protobuf:"varint,58,opt,name=files_gave_way_round,json=filesGaveWayRound,proto3" json:"files_gave_way_round,omitempty"` // received files of the rounds up to this one were removed, because disks were low
 	// Details. The numbers are positions in namespaces.
 	Namespaces    []string          `protobuf:"bytes,20,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Tasks         []string          `protobuf:"bytes,21,rep,name=tasks,proto3" json:"tasks,omitempty"`                                                                                    // IDs of the cells; in a loop, those of the newest round
@@ -20239,6 +20301,20 @@ func (x *Step) GetJournal() *LoopJournal {
 	return nil
 }
 
+func (x *Step) GetOutputBytes() uint64 {
+	if x != nil {
+		return x.OutputBytes
+	}
+	return 0
+}
+
+func (x *Step) GetFilesGaveWayRound() uint64 {
+	if x != nil {
+		return x.FilesGaveWayRound
+	}
+	return 0
+}
+
 func (x *Step) GetNamespaces() []string {
 	if x != nil {
 		return x.Namespaces
@@ -20310,8 +20386,11 @@ func (x *Step) GetRepaired() bool {
 }
 
 type LoopList struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Loops         []*Step                `protobuf:"bytes,1,rep,name=loops,proto3" json:"loops,omitempty"` // with namespaces, but no other details
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Loops []*Step                `protobuf:"bytes,1,rep,name=loops,proto3" json:"loops,omitempty"` // with namespaces, but no other details
+	// At most 100 other loops whose output, values or files the farm still keeps, the largest first. They also have
+	// the figures of these.
+	Finished      []*Step `protobuf:"bytes,2,rep,name=finished,proto3" json:"finished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -20349,6 +20428,13 @@ func (*LoopList) Descriptor() ([]byte, []int) {
 func (x *LoopList) GetLoops() []*Step {
 	if x != nil {
 		return x.Loops
+	}
+	return nil
+}
+
+func (x *LoopList) GetFinished() []*Step {
+	if x != nil {
+		return x.Finished
 	}
 	return nil
 }
@@ -22085,11 +22171,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\x04task\x12\x18\n" +
 	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
 	"\vstore_every\x18\x1e \x01(\x03R\n" +
-	"storeEvery\"\xba\x01\n" +
+	"storeEvery\"\x82\x02\n" +
 	"\n" +
 	"ChangeStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x122\n" +
-	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\"h\n" +
+	"\x06change\x18\x02 \x01(\x0e2\x1a.farm.v1.ChangeStep.ChangeR\x06change\x12\x18\n" +
+	"\ajournal\x18< \x01(\fR\ajournal\x12\x1f\n" +
+	"\vnext_bundle\x18= \x01(\x04R\n" +
+	"nextBundle\"u\n" +
 	"\x06Change\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04SEAL\x10\x01\x12\b\n" +
@@ -22100,11 +22189,12 @@ const file_farm_proto_rawDesc = "" +
 	"\tINTERRUPT\x10(\x12\b\n" +
 	"\x04SKIP\x10)\x12\n" +
 	"\n" +
-	"\x06RESUME\x102\"d\n" +
+	"\x06RESUME\x102\x12\v\n" +
+	"\aRECEIVE\x10<\"d\n" +
 	"\aGetStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\adetails\x18\x02 \x01(\bR\adetails\x12/\n" +
-	"\ajournal\x182 \x01(\v2\x15.farm.v1.JournalQueryR\ajournal\"\xb7\x01\n" +
+	"\ajournal\x182 \x01(\v2\x15.farm.v1.JournalQueryR\ajournal\"\xdd\x01\n" +
 	"\fJournalQuery\x12\x16\n" +
 	"\x06output\x18\x01 \x01(\bR\x06output\x12\x1d\n" +
 	"\n" +
@@ -22113,7 +22203,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06series\x18\x04 \x01(\bR\x06series\x12\x14\n" +
 	"\x05files\x18\x05 \x01(\bR\x05files\x12\x1f\n" +
 	"\vfrom_bundle\x18\x06 \x01(\x04R\n" +
-	"fromBundle\"\xef\x02\n" +
+	"fromBundle\x12$\n" +
+	"\x0eknows_gave_way\x18\a \x01(\bR\fknowsGaveWay\"\xc5\x03\n" +
 	"\vLoopJournal\x12*\n" +
 	"\x06output\x18\x01 \x03(\v2\x12.farm.v1.LoopEntryR\x06output\x12\x1f\n" +
 	"\vfirst_entry\x18\x02 \x01(\x04R\n" +
@@ -22131,7 +22222,10 @@ const file_farm_proto_rawDesc = "" +
 	"more_files\x18\t \x01(\bR\tmoreFiles\x12\x1f\n" +
 	"\vlacks_files\x18\n" +
 	" \x01(\bR\n" +
-	"lacksFiles\"g\n" +
+	"lacksFiles\x12\x0e\n" +
+	"\x02id\x18\v \x01(\fR\x02id\x12)\n" +
+	"\x10received_bundles\x18\f \x01(\x04R\x0freceivedBundles\x12\x19\n" +
+	"\bgave_way\x18\r \x01(\bR\agaveWay\"g\n" +
 	"\tLoopEntry\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1c\n" +
@@ -22141,8 +22235,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
 	"\x05files\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x16\n" +
-	"\x06number\x18\x04 \x01(\x04R\x06number\"\v\n" +
-	"\tListLoops\"\xa8\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"'\n" +
+	"\tListLoops\x12\x1a\n" +
+	"\bfinished\x18\x01 \x01(\bR\bfinished\"\xfc\n" +
 	"\n" +
 	"\x04Step\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -22180,7 +22275,9 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x186 \x01(\x04R\tfileBytes\x12(\n" +
 	"\x10files_lost_round\x187 \x01(\x04R\x0efilesLostRound\x12.\n" +
-	"\ajournal\x188 \x01(\v2\x14.farm.v1.LoopJournalR\ajournal\x12\x1e\n" +
+	"\ajournal\x188 \x01(\v2\x14.farm.v1.LoopJournalR\ajournal\x12!\n" +
+	"\foutput_bytes\x189 \x01(\x04R\voutputBytes\x12/\n" +
+	"\x14files_gave_way_round\x18: \x01(\x04R\x11filesGaveWayRound\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x14 \x03(\tR\n" +
 	"namespaces\x12\x14\n" +
@@ -22197,9 +22294,10 @@ const file_farm_proto_rawDesc = "" +
 	"\brepaired\x18) \x01(\bR\brepaired\x1a<\n" +
 	"\x0eObstaclesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"/\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
 	"\bLoopList\x12#\n" +
-	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops*\x9a\x01\n" +
+	"\x05loops\x18\x01 \x03(\v2\r.farm.v1.StepR\x05loops\x12)\n" +
+	"\bfinished\x18\x02 \x03(\v2\r.farm.v1.StepR\bfinished*\x9a\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -22838,49 +22936,50 @@ var file_farm_proto_depIdxs = []int32{
 	234, // 318: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
 	76,  // 319: farm.v1.Step.failed:type_name -> farm.v1.Task
 	222, // 320: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	5,   // 321: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 322: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 323: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	212, // 324: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 325: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	154, // 326: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	156, // 327: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	164, // 328: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	166, // 329: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	168, // 330: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 331: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	168, // 332: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 333: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 334: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	190, // 335: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	191, // 336: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	193, // 337: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	192, // 338: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	195, // 339: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 340: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 341: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 342: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	213, // 343: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	170, // 344: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	155, // 345: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	156, // 346: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	165, // 347: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	167, // 348: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	169, // 349: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 350: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	169, // 351: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 352: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 353: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 354: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	194, // 355: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	194, // 356: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	194, // 357: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	196, // 358: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	340, // [340:359] is the sub-list for method output_type
-	321, // [321:340] is the sub-list for method input_type
-	321, // [321:321] is the sub-list for extension type_name
-	321, // [321:321] is the sub-list for extension extendee
-	0,   // [0:321] is the sub-list for field type_name
+	222, // 321: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 322: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 323: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 324: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	212, // 325: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 326: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	154, // 327: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	156, // 328: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	164, // 329: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	166, // 330: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	168, // 331: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 332: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	168, // 333: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 334: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 335: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	190, // 336: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	191, // 337: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	193, // 338: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	192, // 339: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	195, // 340: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 341: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 342: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 343: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	213, // 344: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	170, // 345: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	155, // 346: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	156, // 347: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	165, // 348: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	167, // 349: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	169, // 350: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 351: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	169, // 352: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 353: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 354: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 355: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	194, // 356: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	194, // 357: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	194, // 358: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	196, // 359: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	341, // [341:360] is the sub-list for method output_type
+	322, // [322:341] is the sub-list for method input_type
+	322, // [322:322] is the sub-list for extension type_name
+	322, // [322:322] is the sub-list for extension extendee
+	0,   // [0:322] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

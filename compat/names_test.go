@@ -29,6 +29,10 @@ var needed = map[string][]string{
 	"the leader compares a submission only with a task that keeps its ID": {"scheduler.State.HolderOf"},
 	"the leader marks the output that a journal lacks":                    {"scheduler.Journal.BeginsLate"},
 	"the leader lends the arguments of a loop without stretches":          {"scheduler.Draft.Lender"},
+	"the nodes free and list the space of loops": {
+		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.FilesCanGiveWay", "scheduler.LoopsBySpace",
+		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
+	},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -1,6 +1,12 @@
 package compat
 
-import "fmt"
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"farm/tasks"
+)
 
 // This file has the loops that level 11 treats differently.
 
@@ -31,4 +37,35 @@ func finishSeries(m *mixed, name string) string {
 	series, err := m.LoopValues(m.ctx, name+"-squares")
 	m.must(err)
 	return fmt.Sprint(series)
+}
+
+const filmPackage = `package film
+
+import (
+	"farm"
+	"fmt"
+	"os"
+)
+
+type Film struct{}
+
+func (*Film) Shoot() error { return os.WriteFile(fmt.Sprint(farm.Round()), nil, 0o644) }
+`
+
+// beginFilm runs a loop that creates one file in each round, and receives these files.
+func beginFilm(m *mixed, name string) {
+	folder := filepath.Join(m.dir, "film")
+	m.must(os.MkdirAll(folder, 0o700))
+	m.must(os.WriteFile(filepath.Join(folder, "film.go"), []byte(filmPackage), 0o600))
+	m.mustRun("submit", "--id", name+"-film", "--ns", name+"-reel", "--call", "Film.Shoot", "--rounds", "3", "--out-dir", name+"-first", folder)
+}
+
+func finishFilm(m *mixed, name string) string {
+	m.mustRun("task", "wait", "--out-dir", name+"-second", name+"-film")
+	files, err := os.ReadDir(filepath.Join(m.dir, name+"-second"))
+	m.must(err)
+	m.mustRun("task", "remove", "--force", name+"-film")
+	cells, err := m.List(m.ctx, tasks.Filter{Namespace: name + "-reel"})
+	m.must(err)
+	return fmt.Sprintf("%d files, %d cells", len(files), len(cells))
 }

@@ -35,6 +35,10 @@ var worksOfLevel11 = []changedWork{
 		before: "[{1 1} {2 4} {3 9}]", across: "[{1 1} {2 4} {3 9}]", after: "[{1 1} {2 4} {3 9}]",
 	},
 	{
+		what: "the files of a loop, and its cells after its removal", begin: beginFilm, finish: finishFilm,
+		before: "3 files, 1 cells", across: "3 files, 0 cells", after: "3 files, 0 cells",
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},

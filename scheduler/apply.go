@@ -251,6 +251,10 @@ func (s *State) Step(c Command) Result {
 		r = s.openStep(c)
 	case *ChangeStep:
 		r = s.changeStep(c)
+	case *ReceiveFiles:
+		r = s.steps.receiveFiles(c, s.Level)
+	case *FreeFiles:
+		r = s.steps.reclaimer(&s.retention, s.full != "", s.moment()).freeFiles(c)
 	case *OpenJob:
 		r = s.openJob(c)
 	case *SealJob:

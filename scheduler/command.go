@@ -111,7 +111,9 @@ const (
 	cmdOpenStep         = 200
 	cmdChangeStep       = 201
 	cmdEndPause         = 210
-	cmdNewest           = cmdEndPause
+	cmdReceiveFiles     = 220
+	cmdFreeFiles        = 221
+	cmdNewest           = cmdFreeFiles
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -730,6 +732,10 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &Hear{ID: r.String(), Order: r.Uint()}
 	case cmdDetach:
 		return &Detach{ID: r.String()}
+	case cmdReceiveFiles:
+		return &ReceiveFiles{Loop: r.String(), Journal: r.String(), NextBundle: r.Uint()}
+	case cmdFreeFiles:
+		return &FreeFiles{Bytes: r.Uint()}
 	case cmdChangeStep:
 		return &ChangeStep{ID: r.String(), Change: StepChange(r.Byte())}
 	case cmdCancel:

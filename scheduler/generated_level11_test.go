@@ -11,8 +11,8 @@ import (
 
 var level11 = levelPair{
 	newer:       11,
-	newFeatures: []string{},
-	avoided:     []string{"ID of a removed task"},
+	avoided:     []string{"ID of a removed task", "removal of last files"},
+	newFeatures: []string{"receive files", "free files"},
 	rows: []intendedDifference{{
 		reason:      "the ID of a removed task that is no batch is as good as a new one",
 		ordinaryUse: "TestJobKeepsItsRemovedFailure",
@@ -33,6 +33,11 @@ var level11 = levelPair{
 		ordinaryUse: "TestInterruptedStepRunsItsCancelledCellsAgain",
 		needs:       "step, interrupted step, repetition after Ctrl-C, part that runs once, scarce workers",
 		expect:      expectUnrepeatedCells,
+	}, {
+		reason:      "the removal of a loop includes its last cells with files",
+		ordinaryUse: "TestRemovalOfALoopLeavesItsCellsWithoutFiles",
+		needs:       "loop, objects, files of a round, remove a loop, removal of last files",
+		expect:      expectRemovedFiles,
 	}},
 }
 
@@ -94,6 +99,14 @@ func expectUnrepeatedCells(e *evidence, want view) {
 		isCancelledCell := t.step == c.ID && t.Parent == "" && t.State == Cancelled
 		if isCancelledCell && t.Attempt > 0 && t.Options.FailAfterLosses == 1 {
 			e.wantUnchanged(want, t.TaskRecord)
+		}
+	}
+}
+
+func expectRemovedFiles(e *evidence, want view) {
+	if c, changes := e.accepted().(*ChangeStep); changes && c.Change == RemoveStep {
+		for _, t := range e.cellsWithFiles(c.ID) {
+			want[factOf(taskState, t)] = ""
 		}
 	}
 }

@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,8 +28,10 @@ var loopSubject = subject{
 	actions: []action{
 		{"loop", 8, func(h *history) bool { return h.runLoop(h.loopID()) }},
 		{"stop a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: StopStep}) }},
-		{"remove a loop", 1, func(h *history) bool { return h.request(&ChangeStep{ID: h.loopID(), Change: RemoveStep}) }},
+		{"remove a loop", 1, (*history).removeLoop},
 		{"skip a message", 1, (*history).skipMessage},
+		{"receive files", 2, (*history).receiveFiles},
+		{"free files", 2, (*history).freeFiles},
 		{"undo a loop", 2, func(h *history) bool { return h.undo(h.loopID()) }},
 	},
 }
@@ -180,6 +183,60 @@ func (h *history) runLoop(id string) bool {
 func (h *history) skipMessage() bool {
 	x := h.s.StepDetails(h.loopID(), nil)
 	return x != nil && len(x.Failed) > 0 && h.request(&ChangeStep{ID: x.Failed[0].ID, Change: SkipMessage})
+}
+
+func (h *history) removeLoop() bool {
+	id := h.loopID()
+	for _, cell := range h.cellsWithFiles(id) {
+		// The comparison of levels could not tell this cell from that of an earlier loop with the ID.
+		isNamesake := func(t *TaskRecord) bool { return t.ID != cell.ID && stableID(t.ID) == stableID(cell.ID) }
+		if slices.ContainsFunc(h.finished(), isNamesake) || !h.uses("removal of last files", 1) {
+			return false
+		}
+	}
+	return h.request(&ChangeStep{ID: id, Change: RemoveStep})
+}
+
+// cellsWithFiles returns the succeeded cells of a loop that hold files.
+func (h *history) cellsWithFiles(loop string) []*TaskRecord {
+	return slices.DeleteFunc(h.finished(), func(t *TaskRecord) bool {
+		isCell := strings.HasPrefix(t.ID, loop+"/r") && t.Parent == ""
+		return !isCell || t.State != Succeeded || t.OutputFiles() == nil
+	})
+}
+
+// receiveFiles is a client that writes the files of a loop, or the first of them.
+func (h *history) receiveFiles() bool {
+	id := h.loopID()
+	j := h.s.Journal(id, nil, JournalQuery{Files: true})
+	if j == nil || len(j.Bundles) == 0 {
+		return false
+	}
+	return h.request(&ReceiveFiles{Loop: id, Journal: j.Space.ID, NextBundle: oneOf(h, "bundles", j.NextBundle, j.Bundles[0].Number+1)})
+}
+
+// freeFiles is a leader whose disk is low. No bundle that nobody has received may go.
+func (h *history) freeFiles() bool {
+	h.nextEntry() // journals can expire at its beginning
+	if !FilesCanGiveWay(h.s, h.s.Clock) {
+		return false
+	}
+	before := h.unreceivedBundles()
+	isAccepted := h.send("", &FreeFiles{Bytes: oneOf[uint64](h, "bytes", 1, 1<<30)})
+	if after := h.unreceivedBundles(); after < before {
+		h.fail(lostFiles, "%d of %d bundles are left", after, before)
+	}
+	return isAccepted
+}
+
+const lostFiles faultKind = "files give way that nobody has received"
+
+func (h *history) unreceivedBundles() (count int) {
+	for _, id := range LoopsBySpace(h.s, nil, false, math.MaxInt) {
+		received := h.s.Journal(id, nil, JournalQuery{}).Space.Received
+		count += len(h.s.Journal(id, nil, JournalQuery{Files: true, FromBundle: received}).Bundles)
+	}
+	return count
 }
 
 // undo takes a step back, and restores its namespaces.

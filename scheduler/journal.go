@@ -13,6 +13,7 @@ import (
 //	journal_values.go   the values of the first namespace's cells
 //	journal_files.go    the created files
 //	journal_outcome.go  how these parts come out of a report
+//	journal_space.go    received files give way when the disks run low
 //	journal_expiry.go   the end of a journal
 //	journal_query.go    what clients read
 //	journal_rights.go   what a token with patterns sees of that
@@ -78,6 +79,12 @@ type journal struct {
 	bundles, fileBytes       uint64 // totals of the stored rounds
 	lostBundles              uint64 // 1 + the number of the newest bundle that the limit has removed
 	lostRound                uint64 // files of the rounds up to this one can be missing
+
+	// These fields are zero below the level yieldingFiles.
+	loop         string // its ID
+	received     uint64 // a client has received the bundles below this number
+	gaveWay      uint64 // 1 + the number of the newest bundle that has given way
+	gaveWayRound uint64 // the round of that bundle
 }
 
 // numbers returns the numeric fields in the order of the record.
@@ -92,8 +99,9 @@ func (j *journal) save() {
 		b = wire.AppendUint(b, *n)
 	}
 	b = wire.AppendString(wire.AppendString(b, j.value.text), j.storedValue.text)
-	if j.value.scope != "" || j.storedValue.scope != "" { // only from level 11 on
-		b = wire.AppendString(wire.AppendString(b, j.value.scope), j.storedValue.scope)
+	if j.loop != "" { // only from level 11 on
+		b = wire.AppendString(wire.AppendString(wire.AppendString(b, j.value.scope), j.storedValue.scope), j.loop)
+		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.received), j.gaveWay), j.gaveWayRound)
 	}
 	j.rec.Put(journalHeadKey(j.serial), b)
 }
@@ -104,6 +112,19 @@ func (l *journalStore) find(serial uint64) *journal {
 	if b == nil {
 		return nil
 	}
+	return l.decode(serial, b)
+}
+
+// all returns the journals of all loops. maxOpenLoops and maxClosedJournals limit their number.
+func (l *journalStore) all() (list []*journal) {
+	l.rec.Scan(journalHeadPrefix, "", func(key string, b []byte) bool {
+		list = append(list, l.decode(numberInKey(key), b))
+		return true
+	})
+	return list
+}
+
+func (l *journalStore) decode(serial uint64, b []byte) *journal {
 	j := &journal{rec: l.rec, files: l.files, journalID: journalID{serial: serial}}
 	readJournalRecord(b, func(r *wire.Reader) {
 		j.until = r.Int()
@@ -112,7 +133,8 @@ func (l *journalStore) find(serial uint64) *journal {
 		}
 		j.value.text, j.storedValue.text = r.String(), r.String()
 		if len(r.Rest()) > 0 {
-			j.value.scope, j.storedValue.scope = r.String(), r.String()
+			j.value.scope, j.storedValue.scope, j.loop = r.String(), r.String(), r.String()
+			j.received, j.gaveWay, j.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
 		}
 	})
 	return j
@@ -131,20 +153,24 @@ func readJournalRecord(b []byte, read func(*wire.Reader)) {
 }
 
 // of returns the journal of an open loop, which begins with the current round if there is none.
-func (l *journalStore) of(x *stepRecord) *journal {
-	if j := l.find(x.serial); j != nil {
-		return j
+func (l *journalStore) of(x *stepRecord, level uint64) *journal {
+	j := l.find(x.serial)
+	if j == nil {
+		first := max(x.round, 1)
+		j = &journal{rec: l.rec, files: l.files, journalID: journalID{x.serial, first}, stride: strideFor(first), lostRound: first - 1}
 	}
-	first := max(x.round, 1)
-	return &journal{rec: l.rec, files: l.files, journalID: journalID{x.serial, first}, stride: strideFor(first), lostRound: first - 1}
+	if level >= yieldingFiles {
+		j.loop = x.id
+	}
+	return j
 }
 
 // journalReport records the accepted report of a task, if the task belongs to a loop. An attempt
 // that the worker has given back leaves nothing.
-func (l *stepStore) journalReport(t *TaskRecord, c *Complete, level uint64) {
+func (l *stepStore) journalReport(t *TaskRecord, c *Complete, at moment) {
 	x := l.of(t)
 	hasEnded := c.Status == Success || c.Status == Failure || c.Status == Permanent || c.Status == Stopped
-	if x == nil || !x.isLoop() || !hasEnded || level < loopJournals {
+	if x == nil || !x.isLoop() || !hasEnded || at.level < loopJournals {
 		return
 	}
 	o := readOutcome(c.Outcome)
@@ -154,17 +180,21 @@ func (l *stepStore) journalReport(t *TaskRecord, c *Complete, level uint64) {
 	if !hasValue && !hasFiles && !o.hasText() {
 		return
 	}
-	j := l.journals.of(x)
+	j := l.journals.of(x, at.level)
 	if o.hasText() {
 		from := JournalEntry{Round: x.round, Scope: t.Scope()}
 		j.addOutput(from, &o)
 		j.addWarnings(o.warnings(from, t.isCell()))
 	}
 	if hasValue {
-		j.addValue(x.round, o.value, t.scopeOfValue(level))
+		j.addValue(x.round, o.value, t.scopeOfValue(at.level))
 	}
 	if hasFiles {
-		j.addBundle(&JournalBundle{Round: x.round, Namespace: t.Namespace, Files: *c.Files, loop: x.id, names: string(o.fileNames)})
+		b := &JournalBundle{Round: x.round, Namespace: t.Namespace, Files: *c.Files, loop: x.id, names: string(o.fileNames)}
+		if at.level >= yieldingFiles {
+			b.created = at.now
+		}
+		j.addBundle(b)
 	}
 	j.save()
 }
@@ -175,7 +205,7 @@ func (l *stepStore) journalStored(x *stepRecord, round, level uint64) {
 	if level < loopJournals {
 		return
 	}
-	j := l.journals.of(x)
+	j := l.journals.of(x, level)
 	if j.value.round <= round {
 		j.storedValue = j.value
 	}
@@ -189,7 +219,7 @@ func (l *stepStore) journalDropped(x *stepRecord, stored, level uint64) {
 	if level < loopJournals {
 		return
 	}
-	j := l.journals.of(x)
+	j := l.journals.of(x, level)
 	j.dropValues(stored)
 	j.dropPendingBundles()
 	j.dropWarnings(stored)

@@ -31,6 +31,7 @@ type JournalBundle struct {
 	Files     chunk.Manifest
 	loop      string // its ID, for ChunkUsers
 	names     string // as in outcomeParts.fileNames
+	created   int64  // log time; 0 below the level yieldingFiles
 }
 
 func readBundleRecord(record []byte) *JournalBundle {
@@ -38,6 +39,9 @@ func readBundleRecord(record []byte) *JournalBundle {
 	readJournalRecord(record, func(r *wire.Reader) {
 		b.Round, b.Namespace, b.loop, b.names = r.Uint(), r.String(), r.String(), r.String()
 		b.Files = chunk.ReadManifest(r)
+		if len(r.Rest()) > 0 {
+			b.created = r.Int()
+		}
 	})
 	return b
 }
@@ -54,7 +58,11 @@ func (j *journal) namesKey(b *JournalBundle) string {
 func (j *journal) addBundle(b *JournalBundle) {
 	record := wire.AppendString(wire.AppendUint([]byte{recordVersion}, b.Round), b.Namespace)
 	record = wire.AppendString(wire.AppendString(record, b.loop), b.names)
-	j.rec.Put(j.numberedKey(journalFilesPrefix, j.nextBundle), b.Files.AppendTo(record))
+	record = b.Files.AppendTo(record)
+	if b.created != 0 {
+		record = wire.AppendInt(record, b.created)
+	}
+	j.rec.Put(j.numberedKey(journalFilesPrefix, j.nextBundle), record)
 	j.files.hold(&b.Files)
 	j.nextBundle++
 }
@@ -103,8 +111,9 @@ func (j *journal) hasTooManyFiles() bool {
 	return j.bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }
 
+// oldestBundle returns the number of the oldest bundle. The journal must have one.
 func (j *journal) oldestBundle() (n uint64) {
-	j.rec.Scan(j.key(journalFilesPrefix), j.numberedKey(journalFilesPrefix, j.lostBundles), func(key string, _ []byte) bool {
+	j.rec.Scan(j.key(journalFilesPrefix), j.numberedKey(journalFilesPrefix, max(j.lostBundles, j.gaveWay)), func(key string, _ []byte) bool {
 		n = numberInKey(key)
 		return false
 	})

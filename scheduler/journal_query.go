@@ -36,6 +36,8 @@ type Journal struct {
 	NextBundle  uint64
 	MoreBundles bool
 	LacksFiles  bool // files that the query has asked for can be missing
+
+	Space JournalSpace
 }
 
 // Journal returns the journal of a loop, or nil if the token sees no such loop. A nil token sees all.
@@ -53,6 +55,7 @@ func (s *State) Journal(id string, token *Token, q JournalQuery) *Journal {
 	if q.Output {
 		j.readOutput(v, q)
 	}
+	v.Space = j.space(q, s.Level)
 	j.readValues(v, newValueFilter(token, x, j, &s.namespaces, s.tasks), q.Series)
 	if q.Files {
 		j.readBundles(v, q.FromBundle)

@@ -125,7 +125,7 @@ func TestJournalKeepsABoundedTail(t *testing.T) {
 
 func TestSeriesIsThinned(t *testing.T) {
 	s := newJournalScene(t, loopJournals, 1, 1)
-	j := s.state.steps.journals.of(s.state.steps.open["l"])
+	j := s.state.steps.journals.of(s.state.steps.open["l"], s.state.Level)
 	for round := uint64(1); round <= 1_000_000; round++ {
 		j.addValue(round, fmt.Append(nil, round), "")
 		if round != maxPoints && round != maxPoints+1 {
@@ -189,7 +189,7 @@ func TestFilesCountWithTheirRound(t *testing.T) {
 
 func TestOldestFilesMakeSpace(t *testing.T) {
 	s := newJournalScene(t, loopJournals, 1, 1)
-	j := s.state.steps.journals.of(s.state.steps.open["l"])
+	j := s.state.steps.journals.of(s.state.steps.open["l"], s.state.Level)
 	for round, size := range []uint64{1 << 30, 2 << 30, 1 << 30, 1, 5 << 30} {
 		text := fmt.Sprint("round ", round+1)
 		s.do(uploadOf(text))

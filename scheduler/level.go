@@ -414,6 +414,9 @@ const (
 	lastingArguments = 11
 	// scopedValues is the level from which a journal records the scope of each value. See journal_rights.go.
 	scopedValues = 11
+	// yieldingFiles is the level from which the received files of loops give way on low disks, and from
+	// which the removal of a loop includes its last cells with files. See journal_space.go.
+	yieldingFiles = 11
 )
 
 // RaiseLevel raises the feature level.

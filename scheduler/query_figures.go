@@ -94,7 +94,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		queueTasks.add(x.Name, uint64(x.Tasks))
 		queueKeys.add(x.Name, uint64(x.Keys))
 	}
-	list := append(s.namespaceUsages(nil), s.retention.usages(s.moment())...)
+	list := append(s.namespaceUsages(nil), s.retention.usages(s.moment(), s.steps.journals.outputBytes())...)
 	if memory := s.Memory(); memory.Max > 0 {
 		list = append(list, memory)
 	}

@@ -49,8 +49,9 @@ func (s *State) RealRetention(now int64) *RealRetention {
 	return r
 }
 
-// usages returns the usage of the limits of finished tasks.
-func (r *retentionStore) usages(at moment) (list []LimitUsage) {
+// usages returns the usage of the limits of finished tasks. The output of loops stays for as long as
+// their last cells, so it counts among the kept bytes. It has its own limits, and roomToKeep leaves it out.
+func (r *retentionStore) usages(at moment, loopOutput uint64) (list []LimitUsage) {
 	add := func(name string, used, limit amount, expires bool) {
 		list = append(list,
 			LimitUsage{Name: name + "_tasks", Used: used.count, Max: limit.count, Expires: expires},
@@ -61,7 +62,7 @@ func (r *retentionStore) usages(at moment) (list []LimitUsage) {
 		add("kept", amount{uint64(len(r.kept.byID)), r.kept.bytes}, amount{MaxKept, MaxKeptBytes}, true)
 		return list
 	}
-	add("kept", r.shelves.total(keepShelf), r.limits.keep, false)
+	add("kept", r.shelves.total(keepShelf).plus(amount{bytes: loopOutput}), r.limits.keep, false)
 	add("result", r.results(), r.limits.class, true)
 	add("failed", r.shelves.failures, r.limits.failures, true)
 	var fullest amount

@@ -165,6 +165,9 @@ func (s *State) endTasksOf(x *stepRecord) {
 		if len(failed) > 0 {
 			continue
 		}
+		if !x.undone && !s.retention.forgetCellsWithFiles(x, &s.entry, s.memory.portion(), s.moment()) {
+			return
+		}
 		x.ending, x.failed, x.resumeFrom = false, 0, 0
 		if x.isLoop() {
 			s.steps.removeMarks(x)

@@ -67,3 +67,21 @@ func (s *State) stepStillEnds(c *ChangeStep) bool {
 	x := s.steps.open[c.ID]
 	return x != nil && x.ending
 }
+
+// A token that could not remove a loop must not expose its files to FreeFiles either.
+var receiveFilesRules = rules[*ReceiveFiles]{
+	right:     mayRun[*ReceiveFiles],
+	covers:    func(s *State, t *Token, c *ReceiveFiles) Result { return s.coversStep(t, c.Loop) },
+	starts:    startsNothing[*ReceiveFiles],
+	lends:     no,
+	adds:      never[*ReceiveFiles],
+	backlog:   never[*ReceiveFiles],
+	holds:     holdsNothing[*ReceiveFiles],
+	audit:     nothing[*ReceiveFiles],
+	review:    nothing[*ReceiveFiles],
+	continues: never[*ReceiveFiles],
+	paused:    pauseAccepts[*ReceiveFiles],
+}
+
+func (c *ReceiveFiles) row() row { return receiveFilesRules.of(c) }
+func (c *FreeFiles) row() row    { return nodeRules.of(c) }

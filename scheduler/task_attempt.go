@@ -110,7 +110,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.retention.observer.Reported(t, c)
 	s.blocked.dropCondition(t)
 	s.jobs.tallyReport(t, c, s.Level)
-	s.steps.journalReport(t, c, s.Level)
+	s.steps.journalReport(t, c, s.moment())
 	t.inputsDone = c.InputsDone
 	if keepsFailedFiles(t, c, s.Level) {
 		s.blobs.holdOutputFiles(t, c.Files)

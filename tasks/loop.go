@@ -43,6 +43,8 @@ type Loop struct {
 	KeepFiles      bool
 	FileBytes      int64
 	FilesLostRound int
+	// OutputBytes is the space that the farm uses for Client.LoopOutput.
+	OutputBytes int64
 
 	// FailedRound is the round in which a failed loop has failed, and otherwise 0. With StoreEvery
 	// it can be far beyond Done, because the failure drops the rounds since the last store.
@@ -116,6 +118,21 @@ func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}}, false)
 	for _, x := range r.GetLoops().GetLoops() {
+		list = append(list, newLoop(x))
+	}
+	return list, err
+}
+
+// FinishedLoops returns the loops that have left Loops, and whose output, values or files the farm still
+// keeps. It returns at most 100, first those with the most files, and then those with the most output.
+// They lack Failed, the warnings and the value. DropLoop frees their space. Loops that have ended below
+// feature level 11 appear only if they have files, and nodes of earlier releases return none.
+func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
+	if hasJournals, err := c.conn.SeemsToHave(ctx, feature.LoopJournals); !hasJournals {
+		return nil, err
+	}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}}, false)
+	for _, x := range r.GetLoops().GetFinished() {
 		list = append(list, newLoop(x))
 	}
 	return list, err

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/tasks/internal/job/deliver"
@@ -27,6 +29,10 @@ type LoopFiles struct {
 	next    uint64                      // number of the first bundle that the folder may lack
 	sizes   map[string]map[string]int64 // of the written files, by namespace and name
 	last    uint64                      // round that saveLastRound has written completely
+
+	journal      []byte // LoopJournal.id, to which next belongs
+	gaveWayRound uint64 // the folder lacks files up to this round, because they have given way
+	isDenied     bool   // the token may not report the received files
 }
 
 // LoopFiles returns a writer for the files of a loop. It makes no request.
@@ -54,12 +60,23 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 // rounds. Each call writes only new files, so calls during the loop keep ahead of the farm's limit
 // for these files. Of the rounds that have run below feature level 10, the farm has only the files
 // of the last one, and Save writes them when the loop has ended or stopped.
+//
+// From feature level 11 on, Save tells the farm which files it has written, if the token may change
+// the loop. The farm removes such files when its disks run low. A LoopFiles that lacks them then
+// writes all others, and each of its calls returns ErrNotFound.
 func (f *LoopFiles) Save(ctx context.Context) error {
 	if f.dir == "" {
 		return fmt.Errorf("files of loop %s: %w: the name of the folder is empty", f.id, ErrInvalid)
 	}
-	for {
-		x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next})
+	if err := f.savePages(ctx); err != nil || f.gaveWayRound == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %s", ErrNotFound, text.FilesGaveWay(f.id, f.gaveWayRound))
+}
+
+func (f *LoopFiles) savePages(ctx context.Context) error {
+	for asksAgain := true; ; {
+		x, err := f.readPage(ctx)
 		if err != nil {
 			return err
 		}
@@ -70,10 +87,17 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 		if x.Journal.LacksFiles {
 			f.MissingRound = int(x.FilesLostRound)
 		}
+		if x.Journal.GaveWay {
+			f.gaveWayRound = x.FilesGaveWayRound
+		}
+		f.MissingRound = max(f.MissingRound, int(f.gaveWayRound))
 		err = f.savePage(ctx, x.Journal)
+		f.reportReceived(ctx, x.Journal)
 		// If the level has risen in the last round, the journal has only the cells that ended later.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
+		case isGone && asksAgain: // the files may have given way meanwhile
+			asksAgain = false
 		case isGone && State(x.State) == Running: // the next call learns whether a later round has replaced the files
 			return nil
 		case err != nil:
@@ -85,6 +109,33 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// readPage returns the loop with the next bundles. A new journal numbers its bundles anew.
+func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
+	x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
+	id := x.GetJournal().GetId()
+	if len(id) == 0 {
+		return x, err
+	}
+	isNew := len(f.journal) > 0 && !slices.Equal(id, f.journal)
+	f.journal = id
+	if isNew && f.next > 0 {
+		f.next = 0
+		return f.readPage(ctx)
+	}
+	return x, nil
+}
+
+// reportReceived tells the farm that the folder has all bundles below next. An error loses nothing: the
+// farm keeps these files, and the next page repeats the report.
+func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
+	if len(page.Id) == 0 || f.next <= page.ReceivedBundles || f.isDenied {
+		return
+	}
+	q := &api.ChangeStep{Id: f.id, Change: api.ChangeStep_RECEIVE, Journal: page.Id, NextBundle: f.next}
+	_, err := f.c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}}, false)
+	f.isDenied = errors.Is(err, ErrDenied)
 }
 
 // isBetweenRounds reports whether the newest cells of a loop are those of its last completed round.

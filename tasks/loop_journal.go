@@ -143,7 +143,8 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 // readJournalFields fills the fields that come from the loop's journal.
 func (l *Loop) readJournalFields(x *api.Step) {
 	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
-	l.KeepFiles, l.FileBytes, l.FilesLostRound = x.KeepsFiles, int64(x.FileBytes), int(x.FilesLostRound)
+	l.KeepFiles, l.FileBytes, l.OutputBytes = x.KeepsFiles, int64(x.FileBytes), int64(x.OutputBytes)
+	l.FilesLostRound = int(max(x.FilesLostRound, x.FilesGaveWayRound))
 	for _, e := range x.Warnings {
 		l.RoundWarnings = append(l.RoundWarnings, roundWarning(x.Id, e))
 	}

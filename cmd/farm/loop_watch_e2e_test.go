@@ -71,6 +71,12 @@ func (f loopFarm) deliversItsFiles() {
 	wantFiles("a/t0", all)
 	f.want(0, "", "round 2, t", "task", "wait", "--out-dir", out+"/b", "film")
 	wantFiles("b/t1", all)
+	f.want(0, "film succeeded", "", "status", "-o", "{{range .finished_loops}}{{if .file_bytes}}{{.id}} {{.state}}{{end}}{{end}}")
+	f.want(0, "film\tsucceeded", "", "status")
+	f.want(0, "", "", "task", "remove", "--force", "film")
+	if status := f.want(0, "", "", "status"); strings.Contains(status, "film") {
+		f.Errorf("the status has a removed loop: %s", status)
+	}
 	submit("wrote 2 files (2B) to "+out+"/c/t1", "--ns", "t{0..1}", "--out-dir", out+"/c")
 
 	submit("round 2, u: the step is too large", "--ns", "u", "--rounds", "5", "--store-every", "1m", "--out-dir", out+"/d")

@@ -216,6 +216,7 @@ var limitTables = []struct {
 		{"created files that a loop keeps; the oldest go first", "scheduler.maxJournalFileBytes", "bytes"},
 		{"cells whose files a loop keeps", "scheduler.maxJournalBundles", "number"},
 		{"finished loops that keep their output, values and files", "scheduler.maxClosedJournals", "number"},
+		{"finished loops in the status, the largest first", "replica/apiconv.maxFinishedLoops", "number"},
 		{"loops that run, have failed or are stopped", "scheduler.maxOpenLoops", "number"},
 		{"unfinished steps", "scheduler.maxOpenSteps", "number"},
 		{"records of finished steps, and separately of loops; the oldest go first", "scheduler.maxClosedStepBytes", "bytes"},

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strconv"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk/transfer"
@@ -21,15 +23,14 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
 	})
 	v.Value, v.ValueRound, v.Warnings = text.Valid(j.Value), j.ValueRound, loopEntries(j.Warnings)
-	if v.KeepsFiles {
-		v.FileBytes, v.FilesLostRound = j.FileBytes, j.LostRound
-	}
+	addSpace(v, j)
 	if q == nil {
 		return
 	}
 	v.Journal = &api.LoopJournal{
 		Output: loopEntries(j.Output), FirstEntry: j.FirstEntry, NextEntry: j.NextEntry, MoreOutput: j.MoreOutput,
 		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
+		Id: []byte(j.Space.ID), ReceivedBundles: j.Space.Received, GaveWay: j.Space.GaveWay,
 	}
 	// The output of rounds without a journal counts as a dropped entry, for which clients show a note.
 	// A client that follows a loop asks from 0 until it has an entry, and must get the note only once.
@@ -44,6 +45,51 @@ func addJournal(v *api.Step, s *scheduler.State, token *scheduler.Token, q *api.
 	if q.Series {
 		addSeries(v.Journal, j)
 	}
+}
+
+// addSpace adds the figures of the files and the output. A loop can have files although its present
+// code keeps none.
+func addSpace(v *api.Step, j *scheduler.Journal) {
+	v.FileBytes, v.FilesGaveWayRound, v.OutputBytes = j.FileBytes, j.Space.GaveWayRound, j.Space.OutputBytes
+	if v.KeepsFiles {
+		v.FilesLostRound = j.LostRound
+	}
+}
+
+// loopsBySpace returns the loops of scheduler.LoopsBySpace with the figures of their space.
+func loopsBySpace(s *scheduler.State, token *scheduler.Token, onlyFinished bool, limit int) (list []*api.Step) {
+	size := 0
+	for _, id := range scheduler.LoopsBySpace(s, token, onlyFinished, limit) {
+		x := s.StepInfo(id, nil)
+		v := step(x)
+		addSpace(v, s.Journal(id, nil, scheduler.JournalQuery{}))
+		if size < maxLoopListBytes {
+			v.Namespaces = x.Group
+		}
+		size += proto.Size(v)
+		list = append(list, v)
+	}
+	return list
+}
+
+// LargestLoops returns some loops that a token sees, and that keep the most files. The token can be nil.
+func LargestLoops(s *scheduler.State, token *scheduler.Token, limit int) []*api.Step {
+	return loopsBySpace(s, token, false, limit)
+}
+
+func listFinishedLoops(by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		list := &api.LoopList{Finished: loopsBySpace(s, s.Token(by), true, maxFinishedLoops)}
+		return &api.Reply{Result: &api.Reply_Loops{Loops: list}}
+	}
+}
+
+// receiveFiles returns the command for ChangeStep_RECEIVE.
+func receiveFiles(s *scheduler.State, q *api.ChangeStep) (scheduler.Command, error) {
+	if !feature.ReceivedFiles.In(s.Level) { // the command would stop the nodes of earlier releases
+		return nil, feature.ReceivedFiles.Refusal()
+	}
+	return &scheduler.ReceiveFiles{Loop: q.GetId(), Journal: string(q.GetJournal()), NextBundle: q.GetNextBundle()}, nil
 }
 
 func addSeries(v *api.LoopJournal, j *scheduler.Journal) {

@@ -19,6 +19,7 @@ const (
 	maxLoopWork      = 200     // bytes of Step.work
 	maxObstacles     = 100     // elements of Step.obstacles
 	maxLoopListBytes = 2 << 20 // beyond it, the older loops of a list lack their namespaces
+	maxFinishedLoops = 100     // elements of LoopList.finished
 )
 
 // stepOperation continues OperationOf with the calls that concern steps.
@@ -31,11 +32,14 @@ func stepOperation(c *api.Call) *Operation {
 		})
 	case *api.Call_ChangeStep:
 		id, change := op.ChangeStep.GetId(), op.ChangeStep.GetChange()
-		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT
+		needsDetails := change != api.ChangeStep_SEAL && change != api.ChangeStep_INTERRUPT && change != api.ChangeStep_RECEIVE
 		reply := showStep(&api.GetStep{Id: id, Details: needsDetails}, c.By)
 		o := stepChange(reply, func(s *scheduler.State) (scheduler.Command, error) {
-			if change == api.ChangeStep_RESUME {
+			switch change {
+			case api.ChangeStep_RESUME:
 				return retryLoop(s, id, c.By)
+			case api.ChangeStep_RECEIVE:
+				return receiveFiles(s, op.ChangeStep)
 			}
 			return &scheduler.ChangeStep{ID: id, Change: stepChanges[change]}, nil
 		})
@@ -44,6 +48,9 @@ func stepOperation(c *api.Call) *Operation {
 	case *api.Call_GetStep:
 		return &Operation{Reply: showStep(op.GetStep, c.By)}
 	case *api.Call_ListLoops:
+		if op.ListLoops.GetFinished() {
+			return &Operation{Reply: listFinishedLoops(c.By)}
+		}
 		return &Operation{Reply: listLoops(c.By)}
 	}
 	return deploymentOperation(c)
@@ -108,6 +115,9 @@ func showStep(q *api.GetStep, by string) View {
 			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
 		addJournal(v, s, token, q.GetJournal())
+		if v.Journal.GetGaveWay() && !q.GetJournal().GetKnowsGaveWay() { // the client would succeed with fewer files
+			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", text.FilesGaveWay(id, v.FilesGaveWayRound))
+		}
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
 	}
 }

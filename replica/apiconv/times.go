@@ -26,6 +26,7 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		by.moveSteps(x.Step)
 	case *api.Reply_Loops:
 		by.moveSteps(x.Loops.Loops...)
+		by.moveSteps(x.Loops.Finished...)
 	case *api.Reply_Activity:
 		by.moveTasks(slices.Concat(x.Activity.Timers, x.Activity.Unfinished, x.Activity.Latest, x.Activity.Failed))
 	case *api.Reply_Overview:

@@ -81,6 +81,11 @@ func changeOfExisting(c scheduler.Command) *Refusal {
 		return reference("task", c.ID)
 	case *scheduler.RemoveTask:
 		return reference("task", c.ID)
+	case *scheduler.ReceiveFiles:
+		if len(c.Journal) > scheduler.MaxIDBytes {
+			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.Journal), scheduler.MaxIDBytes)
+		}
+		return reference("loop", c.Loop)
 	case *scheduler.ChangeStep:
 		return reference("step", c.ID)
 	case *scheduler.SealJob:

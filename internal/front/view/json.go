@@ -255,6 +255,8 @@ type StatusJSON struct {
 	Problems     []ProblemJSON `json:"problems,omitempty" about:"reasons why work fails, has stopped or is about to stop"`
 	Loops        []LoopJSON    `json:"loops,omitempty" about:"loops that run, have failed or are stopped; task show and task wait print the same fields for the ID of a loop"`
 
+	FinishedLoops []LoopJSON `json:"finished_loops,omitempty" about:"other loops whose output, values or files the farm still keeps: at most 100, the largest first"`
+
 	Retention *RetentionJSON `json:"retention,omitempty" about:"how long finished tasks without --keep really stay"`
 }
 

@@ -36,13 +36,14 @@ type LoopJSON struct {
 	LastLoss      string  `json:"last_loss,omitempty" about:"cause of the newest loss"`
 	StoresBecause string  `json:"stores_because,omitempty" about:"reason why recent rounds were stored before their time"`
 
-	Value          json.RawMessage `json:"value,omitempty" about:"newest value of the first namespace's cell. The status lacks the fields from here on"`
+	Value          json.RawMessage `json:"value,omitempty" about:"newest value of the first namespace's cell. The status lacks the fields from here on, except for the last three in finished_loops"`
 	ValueShown     string          `json:"value_shown,omitempty" about:"text in place of a value that is long, or that JSON cannot represent"`
 	ValueRound     int             `json:"value_round,omitempty" about:"round of that value"`
 	Series         []LoopPointJSON `json:"series,omitempty" about:"that value in at most 1,000 evenly spaced rounds and the newest one, if it is a number; only from show and wait"`
 	Warnings       []string        `json:"warnings,omitempty" about:"first occurrence of each warning of its tasks"`
 	FileBytes      int64           `json:"file_bytes,omitempty" about:"size of the created files that the farm keeps"`
 	FilesLostRound int             `json:"files_lost_round,omitempty" about:"files of the rounds up to this one can be missing"`
+	OutputBytes    int64           `json:"output_bytes,omitempty" about:"space that the farm uses for its output"`
 }
 
 // Loop returns the JSON of a loop.

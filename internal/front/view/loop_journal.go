@@ -32,7 +32,7 @@ func (j *LoopJSON) addJournal(l *tasks.Loop) {
 		j.ValueShown = l.Value
 	}
 	j.ValueRound, j.Warnings = l.ValueRound, l.RoundWarnings
-	j.FileBytes, j.FilesLostRound = l.FileBytes, l.FilesLostRound
+	j.FileBytes, j.FilesLostRound, j.OutputBytes = l.FileBytes, l.FilesLostRound, l.OutputBytes
 }
 
 // LoopWithSeries is Loop with the result of Client.LoopValues.
@@ -55,7 +55,8 @@ func LoopValue(l *tasks.Loop) string {
 // MissingFiles returns the warning that files of a loop's first rounds are gone.
 func MissingFiles(id string, round int) string {
 	return fmt.Sprintf("warning: the files that loop %s has created up to round %d can be missing: farm keeps at most 4 GiB of a loop's files, "+
-		"only for 7 days after its end, and below feature level 10 only those of the last round", id, round)
+		"only for 7 days after its end, on low disks only until a client has received them, "+
+		"and below feature level 10 only those of the last round", id, round)
 }
 
 // Untold returns the lines that neither Next nor Untold has returned before.

@@ -90,6 +90,7 @@ const (
 	FreedIDs         // a new task can take the ID of a removed task of a job
 	UnrepeatedParts  // an interrupted step repeats no part with the loss limit 1 that may have begun
 	LastingArguments // the messages of a loop keep its arguments when it loses StoreEvery
+	ReceivedFiles    // the files of a loop that a client has received give way on low disks
 
 	count
 )
@@ -182,6 +183,7 @@ var table = [count]struct {
 	FreedIDs:         {level: 11},
 	UnrepeatedParts:  {level: 11},
 	LastingArguments: {level: 11},
+	ReceivedFiles:    {level: 11},
 }
 
 // Level returns the first feature level that has the feature.

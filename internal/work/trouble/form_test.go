@@ -32,6 +32,10 @@ func withWorker(w *api.WorkerInfo, change func(*Facts)) func(*Facts) {
 // entry in one of them.
 var furtherProblems = []func(*Facts){
 	func(f *Facts) { f.Paused = true },
+	func(f *Facts) { f.Status.Level, f.LargestLoops = 10, []*api.Step{{Id: "film", FileBytes: 9 << 20}} },
+	func(f *Facts) {
+		f.Status.Level, f.LargestLoops = 11, slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, NamedLoops)
+	},
 	func(f *Facts) { f.Status.Nodes[0].Voter, f.Status.Nodes[1].Reachable = true, false },
 	func(f *Facts) {
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: memoryLimit, Object: "n1", Used: 9, Max: 10}}, "9 tasks of jobs in queue q"

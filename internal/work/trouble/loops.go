@@ -1,6 +1,13 @@
 package trouble
 
-import "farm/api"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
 
 // problemLosses is the number of lost stretches in a row that are a problem.
 const problemLosses = 3
@@ -25,4 +32,32 @@ func (f *finder) loops() {
 func keepsLosing(l *api.Step) bool {
 	beginsStretches := l.State == "running" && l.StoreEvery > 0 && l.StoresBecause == ""
 	return beginsStretches && l.LossesInRow >= problemLosses
+}
+
+// NamedLoops is the number of loops that a problem names as the holders of space.
+const NamedLoops = 3
+
+// LacksSpace reports whether a disk is low, or the limit of files is near.
+func LacksSpace(status *api.Status, limits []*api.LimitUsage) bool {
+	isNearForFiles := func(l *api.LimitUsage) bool { return l.Name == "file_bytes" && Near(l.Used, l.Max) }
+	return status.GetFull() != "" || slices.ContainsFunc(status.GetNodes(), hasLowDisk) || slices.ContainsFunc(limits, isNearForFiles)
+}
+
+// filesOfLoops names the loops that hold scarce space, because no list of jobs or tasks shows their files.
+func (f *finder) filesOfLoops() {
+	var holders []string
+	for _, l := range f.LargestLoops {
+		if mib := l.FileBytes >> 20; mib > 0 {
+			holders = append(holders, fmt.Sprintf("%s (%d MiB)", l.Id, mib))
+		}
+	}
+	if len(holders) == 0 {
+		return
+	}
+	largest := f.LargestLoops[0].Id
+	r := remedy{"Files give way once they are received", "farm task wait --out-dir FOLDER " + largest}
+	if !feature.ReceivedFiles.In(f.Status.GetLevel()) {
+		r = remedy{"If you no longer need the largest", "farm task remove " + largest}
+	}
+	f.add(Disk, "loops", r, "space is short, and these loops keep the most files: %s", strings.Join(holders, ", "))
 }

@@ -63,6 +63,8 @@ type Facts struct {
 	Backlog   string            // describes the largest part of the account of memory
 	Schedules []*api.Schedule
 	Loops     []*api.Step
+	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless LacksSpace.
+	LargestLoops []*api.Step
 	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
 	// revoked tokens.
 	Expiry   map[string]int64
@@ -95,6 +97,7 @@ func Find(facts Facts) []*api.Problem {
 	f.nodes()
 	f.chunks()
 	f.limits("", f.Limits)
+	f.filesOfLoops()
 	if f.Paused {
 		f.pause()
 		return f.found
@@ -131,6 +134,14 @@ type finder struct {
 
 // Near reports whether the usage of a limit is a problem.
 func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
+
+// lowFactor times the space that a node needs is the free space below which its disk is low.
+const lowFactor = 2
+
+// Shortage returns the bytes that a disk lacks in order not to be low.
+func Shortage(free, needed uint64) uint64 { return lowFactor*needed - min(free, lowFactor*needed) }
+
+func hasLowDisk(n *api.NodeInfo) bool { return Shortage(n.Room, n.LeastRoom) > 0 }
 
 func (f *finder) nodes() {
 	freeDiskSpace := remedy{"Enlarge the disk, or see what jobs store", "farm job list"}
@@ -173,7 +184,7 @@ func (f *finder) nodes() {
 			f.add(Node, "clock of "+n.Id, r, "the clock of %s is wrong: it is %v %s the farm's calendar",
 				n.Id, ahead.Abs().Round(time.Second), direction)
 		}
-		if n.Room < 2*n.LeastRoom {
+		if hasLowDisk(n) {
 			f.add(Disk, n.Id, freeDiskSpace, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
 		}
 		f.limits(" of node "+n.Id, n.NearLimits)

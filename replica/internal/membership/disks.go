@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/work/trouble"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/store"
@@ -17,13 +18,18 @@ import (
 // updateSpaceEvery is the shortest time between two updates of the free space in the state.
 const updateSpaceEvery = 10 * time.Second
 
+// freeFilesEvery is the shortest time between two requests for space. The nodes need that time to remove
+// the chunks, and to report their disks again.
+const freeFilesEvery = 3 * time.Second
+
 // disks holds the free space of this node and of the other nodes that answer the leader.
 type disks struct {
 	mu     sync.Mutex
 	byNode map[string]folder.Disk
 
-	checking background.Mutex // held during CheckDisks; guards updated
+	checking background.Mutex // held during CheckDisks; guards updated and freed
 	updated  time.Time        // when the state last got a reason; only CheckDisks uses it
+	freed    time.Time        // when files last gave way
 }
 
 func (d *disks) set(node string, space folder.Disk) {
@@ -49,7 +55,7 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 }
 
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer
-// a majority, and accept it again when they are.
+// a majority, and accept it again when they are. Before that, it lets the received files of loops give way.
 func (n *Members) CheckDisks(ctx context.Context) {
 	if n.store.Level() < scheduler.FullDisks {
 		return
@@ -57,6 +63,7 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
 	n.disks.set(n.store.ID, n.folder.ReadDisk(n.store.FSM, n.log))
+	n.freeFiles(ctx)
 	var before string
 	n.store.FSM.View(func(s *scheduler.State) { before = s.Full() })
 	reason := n.describeFullDisks(before != "")
@@ -73,6 +80,31 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	} else {
 		n.log.Info("the farm takes new work again: there is enough disk space")
 	}
+}
+
+// freeFiles asks for as many bytes as the lowest disk lacks. One low disk suffices, because its node
+// would exit when it has no space at all.
+func (n *Members) freeFiles(ctx context.Context) {
+	var shortage uint64
+	for _, s := range n.store.Raft.Servers() {
+		d, _ := n.disks.get(s.ID)
+		shortage = max(shortage, trouble.Shortage(d.Free, d.Needed))
+	}
+	if shortage == 0 || time.Since(n.disks.freed) < freeFilesEvery {
+		return
+	}
+	var canGiveWay bool
+	now := n.store.Clock.LogTime()
+	n.store.FSM.View(func(s *scheduler.State) { canGiveWay = scheduler.FilesCanGiveWay(s, now) })
+	if !canGiveWay {
+		return
+	}
+	if err := n.store.Commit(ctx, &scheduler.FreeFiles{Bytes: shortage}); err != nil {
+		n.log.Debug("no files have given way", "error", err) // the next check tries again
+		return
+	}
+	n.disks.freed = time.Now()
+	n.log.Info("removed files of loops that clients have received, because a disk is low", "lacking", shortage)
 }
 
 // describeFullDisks returns a description of the nodes without space if the remaining voters

@@ -41,6 +41,9 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.Reads = n.dispatch.Reads.Problems(s, limited, time.Now())
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
+		if trouble.LacksSpace(v, f.Limits) {
+			f.LargestLoops = apiconv.LargestLoops(s, limited, trouble.NamedLoops)
+		}
 		f.Callers = callers(s, limited)
 		addToken := func(id string) {
 			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {

@@ -45,16 +45,19 @@ func (a *actions) statusCommand() *cli.Command {
 		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
 			"code 3.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			var loops []*tasks.Loop
+			var loops, finished []*tasks.Loop
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
 				if err == nil {
 					loops, err = conn.Loops(ctx)
 				}
+				if err == nil {
+					finished, err = conn.FinishedLoops(ctx)
+				}
 				return s, err
 			}
 			return a.showHealth(c, read, func(s *tasks.Status) error {
-				return a.printStatus(s, loops, c.Bool("json"))
+				return a.printStatus(s, loops, finished, c.Bool("json"))
 			}, func(views []tasks.NodeView) error {
 				return a.io.PrintObject(c.Bool("json"), view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
 			})
@@ -62,14 +65,18 @@ func (a *actions) statusCommand() *cli.Command {
 	}
 }
 
-func (a *actions) printStatus(s *tasks.Status, loops []*tasks.Loop, asJSON bool) error {
+func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, asJSON bool) error {
 	object := view.Status(s)
 	for _, l := range loops {
 		object.Loops = append(object.Loops, view.Loop(l))
 	}
+	for _, l := range finished {
+		object.FinishedLoops = append(object.FinishedLoops, view.Loop(l))
+	}
 	return a.io.PrintObject(asJSON, object, func() {
 		a.showStatus(s)
 		a.showLoops(object.Loops)
+		a.showFinishedLoops(object.FinishedLoops)
 	})
 }
 
@@ -91,6 +98,28 @@ func (a *actions) showLoops(list []view.LoopJSON) {
 	t.Print()
 	if n := len(list) - maxStatusLoops; n > 0 {
 		fmt.Fprintf(a.io.Out, "and %d more: farm status --json\n", n)
+	}
+}
+
+// notableOutput is the size of the output from which the text lists a finished loop without files.
+const notableOutput = 1 << 20
+
+// showFinishedLoops lists the finished loops that hold space.
+func (a *actions) showFinishedLoops(all []view.LoopJSON) {
+	isSmall := func(l view.LoopJSON) bool { return l.FileBytes == 0 && l.OutputBytes < notableOutput }
+	list := slices.DeleteFunc(slices.Clone(all), isSmall)
+	if len(list) == 0 {
+		return
+	}
+	list = list[:min(len(list), maxStatusLoops)]
+	fmt.Fprintln(a.io.Out)
+	t := a.io.Table("FINISHED", "STATE", "FILES", "OUTPUT", "NAMESPACES")
+	for _, l := range list {
+		t.Row(l.ID, l.State, view.SizeText(l.FileBytes), view.SizeText(l.OutputBytes), text.Clip(l.Namespaces, maxGroupText))
+	}
+	t.Print()
+	if len(all) > len(list) {
+		fmt.Fprintln(a.io.Out, "and smaller ones: farm status --json")
 	}
 }
 

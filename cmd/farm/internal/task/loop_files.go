@@ -54,7 +54,8 @@ func (f *loopFolder) begin(l *tasks.Loop) {
 func (f *loopFolder) saveRegularly(ctx context.Context, id string) {
 	for {
 		err := f.files.Save(ctx)
-		if err != nil && ctx.Err() == nil && !f.toldError {
+		mayPass := err != nil && !errors.Is(err, tasks.ErrNotFound) // finish reports the files that are gone
+		if mayPass && ctx.Err() == nil && !f.toldError {
 			f.toldError = true
 			f.io.Message("warning: %v; the command tries again", err)
 		}

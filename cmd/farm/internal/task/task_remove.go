@@ -21,7 +21,7 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 		description: "Without this command, farm removes tasks at the end of their retention period (--keep). A task runs again if its ID is submitted " +
 			"after its removal, so succeeded tasks need --force. There are two exceptions. The command removes a succeeded task that has created files, " +
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
-			"the tasks that have no --keep. The ID of a loop ends it for good. " +
+			"the tasks that have no --keep. The ID of a loop ends it for good, and removes its output and files. " +
 			"With --force, the ID of its failed message lets it continue without that message. " +
 			"A job keeps the inputs and results of its failed and cancelled tasks until \"farm job remove\". " +
 			"A new task with the same ID replaces such a task, unless that is a batch or fold. A selection counts its tasks by source.",

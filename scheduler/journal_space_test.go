@@ -1,0 +1,213 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/api"
+	"farm/internal/chunk"
+)
+
+// filmScene runs loops of one namespace each. Each round creates one bundle of two bytes, such as "l1".
+type filmScene struct{ *scene }
+
+func newFilmScene(t *testing.T, level, rounds uint64) filmScene {
+	return filmScene{newJournalScene(t, level, rounds, 1)}
+}
+
+func (s filmScene) open(id string, rounds uint64) {
+	s.do(&OpenStep{ID: id, Group: []string{"of-" + id}, Rounds: rounds, Task: methodCall("", "", "T.Round", "program")})
+}
+
+// shoot runs the present round of each named loop, one second apart.
+func (s filmScene) shoot(ids ...string) {
+	for _, id := range ids {
+		s.wait(second)
+		x := s.state.StepDetails(id, nil)
+		frame := fmt.Sprint(id, x.RunningRound)
+		c := s.logReport(x.CellIDs[0])
+		s.state.Step(uploadOf(frame))
+		c.Files = manifestOf(frame)
+		s.do(c)
+	}
+}
+
+func (s filmScene) receipt(id string, next uint64) *ReceiveFiles {
+	return &ReceiveFiles{Loop: id, Journal: s.state.Journal(id, nil, JournalQuery{}).Space.ID, NextBundle: next}
+}
+
+// wantFrames checks which of some frames the farm still stores.
+func (s filmScene) wantFrames(among, want string) {
+	s.t.Helper()
+	s.reload()
+	if err := CheckInvariants(s.state); err != nil {
+		s.t.Fatal(err)
+	}
+	got := slices.DeleteFunc(strings.Fields(among), func(frame string) bool {
+		_, exists := s.state.blobs.chunks.count(chunk.HashOf([]byte(frame)))
+		return !exists
+	})
+	if strings.Join(got, " ") != want {
+		s.t.Errorf("the farm stores %q, want %q", got, want)
+	}
+}
+
+func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
+	const all = "l1 m1 m2 l2 l3 m3 l4 m4"
+	s := newFilmScene(t, yieldingFiles, 9)
+	s.open("m", 9)
+	s.shoot("l", "m", "m", "l", "l", "m", "l", "m")
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames(all, all)
+
+	s.do(s.receipt("l", 2))
+	s.do(s.receipt("m", 3))
+	s.refused(s.receipt("m", 1), Duplicate, "")
+	s.wantFrames(all, all)
+	s.do(&FreeFiles{Bytes: 3})
+	s.wantFrames(all, "m2 l2 l3 m3 l4 m4")
+	s.do(&FreeFiles{Bytes: 1})
+	s.wantFrames(all, "l2 l3 m3 l4 m4")
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames(all, "l3 l4 m4")
+	if FilesCanGiveWay(s.state, s.now) {
+		t.Error("the leader would keep asking for space")
+	}
+
+	for from, lacksFiles := range []bool{true, true, false} {
+		j := s.state.Journal("l", nil, JournalQuery{Files: true, FromBundle: uint64(from)})
+		if j.Space.GaveWay != lacksFiles || j.Space.GaveWayRound != 2 || j.FileBytes != 4 {
+			t.Errorf("from bundle %d, the journal is %+v", from, j)
+		}
+	}
+}
+
+func TestLastCellsGiveWayOnlyOnFullDisks(t *testing.T) {
+	s := newFilmScene(t, yieldingFiles, 2)
+	s.open("m", 1)
+	s.shoot("l", "l", "m")
+	s.do(s.receipt("l", 2))
+	s.do(&SetFull{Reason: "n1"})
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the cell
+	if FilesCanGiveWay(s.state, s.now) || !FilesCanGiveWay(s.state, s.now+lastCellsTime) {
+		t.Error("the leader does not ask again at the right time")
+	}
+	s.wait(lastCellsTime)
+	s.do(&SetFull{})
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames("l2 m1", "l2 m1")
+	s.wantBundles("l2")
+
+	s.do(&SetFull{Reason: "n1"})
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames("l2 m1", "m1")
+}
+
+func TestReceiptsAreChecked(t *testing.T) {
+	s := newFilmScene(t, yieldingFiles, 1)
+	s.shoot("l")
+	s.refused(s.receipt("l", 2), Invalid, "only 1 bundles")
+	late := s.receipt("l", 1)
+	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	s.refused(late, NotFound, "no loop l")
+	s.open("l", 1)
+	s.shoot("l")
+	s.refused(late, NotFound, "no loop l")
+
+	for role, may := range map[Role]bool{RoleRead: false, RoleRun: true} {
+		token := &Token{ID: "t", Grant: Grant{Role: role, Namespaces: allNames, Queues: allNames, Handlers: allNames}}
+		if r := s.state.permits(token, s.receipt("l", 1)); (r.Code == OK) != may {
+			t.Errorf("the role %v gets %+v", role, r)
+		}
+	}
+	colleague := &Token{ID: "t", Grant: Grant{Role: RoleRun, Namespaces: []string{"of-*"}, Queues: allNames}}
+	if r := s.state.permits(colleague, s.receipt("l", 1)); r.Code != Denied {
+		t.Errorf("a token that cannot remove the loop gets %+v", r)
+	}
+}
+
+func TestFilesFromBeforeTheLevelGiveWay(t *testing.T) {
+	s := newFilmScene(t, yieldingFiles-1, 3)
+	s.shoot("l", "l", "l")
+	s.refused(s.receipt("l", 3), Invalid, "feature level 11")
+	s.refused(&FreeFiles{Bytes: 1}, Invalid, "feature level 11")
+	if got := LoopsBySpace(s.state, nil, true, 9); !slices.Equal(got, []string{"l"}) {
+		t.Errorf("the loops are %q", got)
+	}
+	s.do(&RaiseLevel{yieldingFiles})
+	s.do(s.receipt("l", 3))
+	s.do(&FreeFiles{Bytes: 1 << 30})
+	s.wantFrames("l1 l2 l3", "l3")
+}
+
+func TestRemovalOfALoopFreesItsFiles(t *testing.T) {
+	for level, want := range map[uint64]string{yieldingFiles - 1: "l2", yieldingFiles: ""} {
+		s := newFilmScene(t, level, 2)
+		s.shoot("l", "l")
+		s.do(&SetFull{Reason: "n1"})
+		s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+		s.wait(1)
+		s.wantFrames("l1 l2", want)
+	}
+}
+
+func TestLastCellsWithFilesGoInPortions(t *testing.T) {
+	s := filmScene{newJournalScene(t, yieldingFiles, 1, len(trio))}
+	portion := s.smallPortion()
+	for _, name := range trio {
+		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 2*portion)}, name))
+		s.wait(1)
+	}
+	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	if s.state.StepInfo("l", nil) == nil {
+		t.Error("one entry has removed all cells")
+	}
+	for range trio {
+		s.reload()
+		if s.state.StepInfo("l", nil) != nil && s.state.NextDeadline() > s.now {
+			t.Fatal("no entry continues the removal")
+		}
+		s.wait(1)
+	}
+	s.wantFrames(strings.Join(trio, " "), "")
+}
+
+func TestRemovalOfALoopLeavesItsCellsWithoutFiles(t *testing.T) {
+	s := newFilmScene(t, yieldingFiles, 1)
+	report := s.reportWith(&api.Outcome{}, "")
+	s.do(report)
+	s.do(&ChangeStep{ID: "l", Change: RemoveStep})
+	s.wantState(report.Task, Succeeded)
+}
+
+func TestLoopsAreListedByTheirSpace(t *testing.T) {
+	keptBytes := func(s filmScene) uint64 {
+		list := s.state.LimitUsages()
+		return list[slices.IndexFunc(list, func(l LimitUsage) bool { return l.Name == "kept_bytes" })].Used
+	}
+	s := newFilmScene(t, yieldingFiles, 21)
+	for range 20 {
+		s.do(s.reportWith(&api.Outcome{Stdout: make([]byte, 1000)}, ""))
+	}
+	s.do(s.reportWith(&api.Outcome{}, ""))
+	if got := keptBytes(s); got < 20_000 {
+		t.Errorf("kept_bytes is %d", got)
+	}
+	s.open("m", 1)
+	s.open("n", 9)
+	s.shoot("m", "n", "n")
+	limited := &Token{ID: "t", Grant: Grant{Role: RoleRead, Namespaces: []string{"c*", "of-n"}, Queues: allNames}}
+	for want, got := range map[string][]string{
+		"n m l": LoopsBySpace(s.state, nil, false, 9),
+		"m l":   LoopsBySpace(s.state, nil, true, 9),
+		"n":     LoopsBySpace(s.state, nil, false, 1),
+		"n l":   LoopsBySpace(s.state, limited, false, 2),
+	} {
+		if strings.Join(got, " ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}
