@@ -488,11 +488,11 @@ func expectDismissedFailure(e *evidence, want view) {
 
 func expectNoReplacedProblems(e *evidence, want view) {
 	filter, problems := fact{selection, "--state unheard"}, fact{statusLine, "of the kind failed"}
-	all := strings.Fields(e.older[filter])
-	open := slices.DeleteFunc(slices.Clone(all), func(id string) bool { return e.seen.tasks[id].isReplaced })
-	if len(open) == len(all) {
+	isReplaced := func(id string) bool { return e.seen.tasks[id].isReplaced }
+	if !slices.ContainsFunc(strings.Fields(e.older[fact{selection, "--state failed"}]), isReplaced) { // a heard one counts too
 		return
 	}
+	open := slices.DeleteFunc(strings.Fields(e.older[filter]), isReplaced)
 	want[filter] = strings.Join(open, " ")
 	if len(open) == 0 {
 		want[problems] = strings.TrimPrefix(e.older[problems], "tasks; ")
