@@ -88,6 +88,7 @@ func checkStoredLab(t *testing.T, stopped *dev) {
 		checkStoredStretches(t, farm)
 		checkStoredJournals(t, farm)
 		checkStoredValuesOfAToken(t, farm)
+		checkRetryOfAForeignLoop(t, farm)
 		checkStoredScript(t, farm)
 		checkStoredRepairs(t, farm)
 		checkStoredLatecomers(t, farm)
@@ -191,6 +192,17 @@ func checkStoredValuesOfAToken(t *testing.T, farm *dev) {
 		prints("other namespace", anything, "exec", "payroll", "Salary := 7"),
 		prints("its import", "7", "exec", "stopped0", `import "ns/payroll"; payroll.Salary`),
 		newest,
+	})
+}
+
+// checkRetryOfAForeignLoop checks the exit code for a token that does not own a stopped loop.
+func checkRetryOfAForeignLoop(t *testing.T, farm *dev) {
+	farm.addToken(t, "owner", "run", "*")
+	farm.addToken(t, "colleague", "run", "*")
+	farm.follow(t, []step{
+		{"loop of a token", "owner", args{"exec", "--detach", "--id", "owned", "--rounds", "1000000", "owned", "1"}, anything},
+		{"its stop", "owner", args{"task", "cancel", "owned"}, anything},
+		{"its retry by another token", "colleague", args{"task", "retry", "owned"}, denied},
 	})
 }
 

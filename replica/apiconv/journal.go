@@ -110,8 +110,11 @@ func loopEntries(list []scheduler.JournalEntry) (entries []*api.LoopEntry) {
 // retryLoop returns the command for ChangeStep_RESUME.
 func retryLoop(s *scheduler.State, id, by string) (scheduler.Command, error) {
 	c, r := s.RetryOfLoop(id, by)
-	if r.Code != scheduler.OK {
-		return nil, errors.New(r.Detail)
+	switch r.Code {
+	case scheduler.OK:
+		return c, nil
+	case scheduler.Denied:
+		return nil, &transfer.RefusedError{Err: &api.Error{Code: api.Code_DENIED, Message: r.Detail}}
 	}
-	return c, nil
+	return nil, errors.New(r.Detail)
 }

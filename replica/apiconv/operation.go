@@ -19,7 +19,7 @@ import (
 // then reads the answer.
 type Operation struct {
 	// Command returns the command. now is the calendar time. An error describes a mistake in the
-	// request. Command is nil if the operation only reads.
+	// request, unless it is a *transfer.RefusedError with another code. Command is nil if the operation only reads.
 	Command func(s *scheduler.State, now int64) (scheduler.Command, error)
 	// Removes reports whether the command removes something. If that does not exist, an earlier
 	// attempt of the same call has removed it.

@@ -2,8 +2,10 @@ package service
 
 import (
 	"cmp"
+	"errors"
 
 	"farm/api"
+	"farm/internal/chunk/transfer"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
@@ -82,7 +84,10 @@ func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 	var err error
 	now := n.store.Clock.CalendarTime()
 	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, now) })
-	switch {
+	switch refused, hasCode := errors.AsType[*transfer.RefusedError](err); {
+	case hasCode:
+		c.FailWith(refused.Err)
+		return
 	case err != nil:
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
