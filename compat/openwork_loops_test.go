@@ -69,3 +69,18 @@ func finishFilm(m *mixed, name string) string {
 	m.must(err)
 	return fmt.Sprintf("%d files, %d cells", len(files), len(cells))
 }
+
+// countDroppedTasks reports whether the status counts a cancellation when a message fails in a stretch,
+// and another one still waits behind it.
+func countDroppedTasks(m *mixed, name string) string {
+	cancelled := func() int64 {
+		s, err := m.Status(m.ctx)
+		m.must(err)
+		return int64(s.Tasks.Cancelled)
+	}
+	m.mustRun("exec", name+"-twice", `import "farm"; func Get(round int) { if round == 2 { panic("broken") } }`)
+	before := cancelled()
+	m.mustFail("broken", "exec", "--id", name+"-drop", "--rounds", "3", "--store-every", "1h", name+"-twice",
+		`for range 2 { farm.Send(farm.Namespace(), "Get", farm.Round()) }`)
+	return fmt.Sprint(cancelled() > before)
+}

@@ -39,6 +39,10 @@ var worksOfLevel11 = []changedWork{
 		before: "3 files, 1 cells", across: "3 files, 0 cells", after: "3 files, 0 cells",
 	},
 	{
+		what: "the cancelled tasks after a dropped stretch", begin: func(*mixed, string) {}, finish: countDroppedTasks,
+		before: "true", across: "false", after: "false",
+	},
+	{
 		what: "the rows of a second map after a removal", begin: beginRemovedRow, finish: finishRemovedRow,
 		before: "0", across: "1", after: "1",
 	},

@@ -417,6 +417,8 @@ const (
 	// yieldingFiles is the level from which the received files of loops give way on low disks, and from
 	// which the removal of a loop includes its last cells with files. See journal_space.go.
 	yieldingFiles = 11
+	// uncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped stretches.
+	uncountedDrops = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -317,3 +317,26 @@ func (s *stretchScene) disturb(rnd *rand.Rand) {
 		s.state.Step(s.run(list[rnd.IntN(len(list))]))
 	}
 }
+
+func TestDroppedTasksCountAsNoCancellations(t *testing.T) {
+	onEachLevel(t, func(t *testing.T, s *stretchScene) {
+		wantCancelled := func(byUsers, dropped uint64) {
+			t.Helper()
+			if s.state.Level < uncountedDrops {
+				byUsers += dropped
+			}
+			if got := s.state.Counts().Cancelled; got != byUsers {
+				t.Errorf("%d tasks count as cancelled, want %d", got, byUsers)
+			}
+		}
+		s.beginInRound(3)
+		s.loseDraft()
+		wantCancelled(0, 3)
+		s.runToRound(4)
+		s.do(&Cancel{ID: s.state.Head("c1").ID})
+		stopped := s.reportIn("c1")
+		stopped.Status = Stopped
+		s.do(stopped)
+		wantCancelled(1, 5)
+	})
+}

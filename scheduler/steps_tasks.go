@@ -57,6 +57,7 @@ func (t *TaskRecord) link() *stepLink {
 
 func (t *TaskRecord) isCell() bool                 { return t.link() != nil && t.link().wave == 0 }
 func (t *TaskRecord) isWithheld() bool             { return t.link() != nil && t.link().phase == withheld }
+func (t *TaskRecord) isVoid() bool                 { return t.link() != nil && t.link().void }
 func (t *TaskRecord) isOfOtherStep(id string) bool { return t.link() != nil && t.link().id != id }
 
 // hasFailedInStep reports whether a finished task leaves its step incomplete.
@@ -318,9 +319,8 @@ func (t *TaskRecord) isSpentMessage() bool {
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *TaskRecord) {
-	isVoid := t.link() != nil && t.link().void
 	isSpent := t.isSpentMessage() && s.dependencies.count[t.ID] == 0 && t.Options.tie == nil
-	if isVoid || isSpent {
+	if t.isVoid() || isSpent {
 		s.blobs.chunks.unpin(t.LargeResult)
 		s.retention.releaseFinished(t, s.moment())
 		return

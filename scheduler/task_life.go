@@ -348,7 +348,9 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 			s.Failed++
 		}
 	default:
-		s.Cancelled++
+		if s.Level < uncountedDrops || !t.isVoid() {
+			s.Cancelled++
+		}
 	}
 	delete(s.tasks.byID, t.ID)
 	s.live.remove(t)
