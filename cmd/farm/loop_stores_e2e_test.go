@@ -19,6 +19,7 @@ func TestStoreEveryOnARealFarm(t *testing.T) {
 	t.Run("retry", func(t *testing.T) { loopFarm{t, dir}.repeatsRoundsAtARetry() })
 	t.Run("stop", func(t *testing.T) { loopFarm{t, dir}.storesForOthersAndAtAStop() })
 	t.Run("methods", func(t *testing.T) { loopFarm{t, dir}.storesMethodsAtAVote() })
+	t.Run("without the flag", func(t *testing.T) { loopFarm{t, dir}.resumesWithoutTheFlag() })
 	t.Run("refusals", func(t *testing.T) { loopFarm{t, dir}.refusesStoreEvery() })
 }
 
@@ -127,6 +128,20 @@ func (f loopFarm) storesMethodsAtAVote() {
 	f.want(0, "", "", "deploy", "--ns", "d*=Ring", ring)
 	f.want(0, "d0: 4\n", agreed, "call", "--rounds", "9", "--store-every", "1h", "d{0..1}", "Pass", "4")
 	f.want(0, "d0: 2345\nd1: 1234\n", "", "get", "d*", "Sum")
+}
+
+// A timer fails the loop. The printed command lacks the flag, and the messages keep the argument.
+func (f loopFarm) resumesWithoutTheFlag() {
+	f.want(0, "", "", "exec", "w", `import ("farm"; "time"); heard := ""; func Hear(int) { heard += farm.Arg("word") }
+func turn() {
+	farm.Send("w", "Hear", 0)
+	if farm.Round() == 3 { farm.Submit(farm.Task{Source: "0", Delay: time.Hour}) }
+}`)
+	const printed = "to continue the loop: farm submit --id w --resume '{}' --arg word=x --rounds 4 -c"
+	f.want(2, "", printed, "submit", "--id", "w", "--ns", "w", "--arg", "word=x", "--store-every", "1h", "--rounds", "4", "-c", "turn()")
+	f.want(0, "and without --store-every", "", "task", "show", "w")
+	f.want(0, "", "", "submit", "--id", "w", "--resume", "{}", "--arg", "word=x", "--rounds", "4", "-c", "turn()", "--ns", "w")
+	f.want(0, "xxxx", "", "get", "w", "heard")
 }
 
 func (f loopFarm) refusesStoreEvery() {

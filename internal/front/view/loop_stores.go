@@ -1,8 +1,11 @@
 package view
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -87,4 +90,14 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 		lines = append(lines, fmt.Sprintf("loop %s stores round %d before it stops", l.ID, l.RunningRound))
 	}
 	return append(lines, n.Untold(l.RoundWarnings)...)
+}
+
+// MustDropStoreEvery reports whether a loop has failed in a way that would recur with --store-every.
+// The loop can be nil.
+func MustDropStoreEvery(l *tasks.Loop) bool {
+	isForbidden := func(failed *tasks.NamespaceError) bool {
+		e, isOfTask := errors.AsType[*tasks.TaskError](failed.Err)
+		return isOfTask && e.Kind == "invalid" && wording.ForbidsStoreEvery(e.Message)
+	}
+	return l != nil && slices.ContainsFunc(l.Failed, isForbidden)
 }

@@ -31,8 +31,14 @@ type stepOptions struct {
 	addr       string
 
 	verb string
-	kept []string // the flags, without those that name the step and its namespaces
+	kept []writtenFlag // without the flags that name the step and its namespaces
 	args []string
+}
+
+// writtenFlag is a flag with its words in the command line.
+type writtenFlag struct {
+	name  string
+	words []string
 }
 
 func (o *stepOptions) stepFlags() []cli.Flag {
@@ -67,7 +73,7 @@ func (o *stepOptions) read(c *cli.Context) error {
 			length = 1
 		}
 		if name != "id" && name != "resume" && name != "ns" {
-			o.kept = append(o.kept, words[:length]...)
+			o.kept = append(o.kept, writtenFlag{name, words[:length]})
 		}
 		words = words[length:]
 	}
@@ -93,7 +99,11 @@ func (o *stepOptions) completion(report *tasks.StepReport, selection string) str
 	if resume := view.StepResumeValue(report); resume != "" {
 		words = append(words, "--resume", resume)
 	}
-	words = append(words, o.kept...)
+	for _, flag := range o.kept {
+		if flag.name != "store-every" || !view.MustDropStoreEvery(report.Loop) {
+			words = append(words, flag.words...)
+		}
+	}
 	args := slices.Clone(o.args)
 	if o.verb != "submit" {
 		args[0] = selection
