@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,7 +38,8 @@ type LoopOutputOptions struct {
 }
 
 // LoopOutput returns the output of a loop's cells and messages, in the order in which these tasks
-// have ended. The farm keeps only its end, and a note marks each gap. It needs feature level 10.
+// have ended. The farm keeps only its end, and a note marks each gap. If the loop has already succeeded
+// or stopped, the standard output of dropped rounds is left out. It needs feature level 10.
 func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
 	return func(yield func(LoopText, error) bool) {
 		err := c.conn.Require(ctx, feature.LoopJournals)
@@ -57,12 +60,20 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 			return err
 		}
 		page := x.GetJournal()
+		isAtRest := State(x.State) == Succeeded || State(x.State) == Cancelled
+		omitsDropped := pages == 1 && isAtRest && page != nil
+		if omitsDropped {
+			if err := c.extendOutput(ctx, id, page); err != nil {
+				return err
+			}
+			page.Output = withoutDroppedRounds(page.Output)
+		}
 		hasGap := page.GetFirstEntry() > q.FromEntry && q.LastEntries == 0
 		if hasGap && !yield(LoopText{Note: true, Text: missingOutput}) {
 			return nil
 		}
 		for _, e := range page.GetOutput() {
-			if !yield(newLoopText(e)) {
+			if !yield(newLoopText(e, omitsDropped)) {
 				return nil
 			}
 		}
@@ -84,13 +95,46 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 // hold much more than the farm keeps.
 const maxOutputPages = 16
 
-func newLoopText(e *api.LoopEntry) LoopText {
+// extendOutput appends the following pages to a page. It stops before a gap.
+func (c *Client) extendOutput(ctx context.Context, id string, page *api.LoopJournal) error {
+	for pages := 1; page.MoreOutput && pages < maxOutputPages; pages++ {
+		x, err := c.readJournal(ctx, id, &api.JournalQuery{Output: true, FromEntry: page.NextEntry})
+		next := x.GetJournal()
+		if err != nil || next.GetFirstEntry() != page.NextEntry {
+			return err
+		}
+		page.Output = append(page.Output, next.Output...)
+		page.NextEntry, page.MoreOutput = next.NextEntry, next.MoreOutput
+	}
+	return nil
+}
+
+// withoutDroppedRounds removes the standard output of the rounds that a later note has dropped.
+// Standard error stays, because it can explain the drop.
+func withoutDroppedRounds(entries []*api.LoopEntry) (kept []*api.LoopEntry) {
+	stored := uint64(math.MaxUint64)
+	for _, e := range slices.Backward(entries) {
+		if e.Kind == "dropped" {
+			stored = e.Round
+		}
+		if e.Kind != "stdout" || e.Round <= stored {
+			kept = append(kept, e)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
+}
+
+func newLoopText(e *api.LoopEntry, omitsDropped bool) LoopText {
 	t := LoopText{Round: int(e.Round), Namespace: e.Namespace, Text: string(e.Text), Stderr: e.Kind == "stderr"}
 	switch e.Kind {
 	case "cut":
 		t.Note, t.Text = true, placeInLoop(e)+": a part of the output is missing, because the task printed more than farm keeps"
 	case "dropped":
 		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", e.Round)
+		if omitsDropped {
+			t.Text = fmt.Sprintf("the rounds after round %d were dropped here, so their standard output is left out", e.Round)
+		}
 	}
 	return t
 }
