@@ -17,7 +17,8 @@ import (
 // that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
 // The cells of a loop's last round hold their files too, so these bundles free nothing by themselves.
-// Such a cell also has a result, and therefore goes with its bundle only while the disks are full.
+// Such a cell goes with its bundle, but only while the disks are full. A cell with a value or with
+// standard output stays even then: a receipt says nothing about these, and a repeated command prints them.
 
 const (
 	// freedBundles is the number of bundles that give way in one log entry.
@@ -127,7 +128,13 @@ func (r fileReclaimer) oldestOf(j *journal) (b yieldingBundle, yields bool) {
 	b.cell = r.retention.cellWithFiles(x, b.Round, slices.Index(x.group, b.Namespace))
 	isAtRest := x.undone || x.hasSucceeded() || x.isStopped()
 	mayLoseCells := r.isFull && isAtRest && x.active+lastCellsTime <= r.at.now
-	return b, b.cell == nil || (mayLoseCells && !r.retention.needed(b.cell.ID, r.at))
+	return b, b.cell == nil || (mayLoseCells && !b.cell.hasValueOrOutput() && !r.retention.needed(b.cell.ID, r.at))
+}
+
+// hasValueOrOutput reports whether a command prints something on standard output for a succeeded task.
+func (t *TaskRecord) hasValueOrOutput() bool {
+	o := readOutcome(t.Outcome)
+	return t.LargeResult != nil || len(o.value) > 0 || len(o.stdout) > 0
 }
 
 // cellWithFiles returns the cell of a loop's round if it has succeeded and holds files, or nil.

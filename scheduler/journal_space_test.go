@@ -106,6 +106,21 @@ func TestLastCellsGiveWayOnlyOnFullDisks(t *testing.T) {
 	s.wantFrames("l2 m1", "m1")
 }
 
+func TestLastCellsWithResultsStayOnFullDisks(t *testing.T) {
+	for _, result := range []*api.Outcome{{Value: []byte("42")}, {Stdout: []byte("42")}} {
+		s := newFilmScene(t, yieldingFiles, 2)
+		s.shoot("l")
+		report := s.reportWith(result, "l2")
+		s.do(report)
+		s.do(s.receipt("l", 2))
+		s.do(&SetFull{Reason: "n1"})
+		s.wait(lastCellsTime)
+		s.do(&FreeFiles{Bytes: 1 << 30})
+		s.wantFrames("l1 l2", "l2")
+		s.wantState(report.Task, Succeeded)
+	}
+}
+
 func TestReceiptsAreChecked(t *testing.T) {
 	s := newFilmScene(t, yieldingFiles, 1)
 	s.shoot("l")
