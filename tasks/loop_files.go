@@ -30,9 +30,11 @@ type LoopFiles struct {
 	sizes   map[string]map[string]int64 // of the written files, by namespace and name
 	last    uint64                      // round that saveLastRound has written completely
 
-	journal      []byte // LoopJournal.id, to which next belongs
-	gaveWayRound uint64 // the folder lacks files up to this round, because they have given way
-	isDenied     bool   // the token may not report the received files
+	journal      []byte              // LoopJournal.id, to which next belongs
+	memo         *deliver.RoundsMemo // for that journal; nil below feature level 11
+	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
+	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
+	isDenied     bool                // the token may not report the received files
 }
 
 // LoopFiles returns a writer for the files of a loop. It makes no request.
@@ -46,6 +48,14 @@ func (f *LoopFiles) Folder(namespace string) string {
 		return f.dir
 	}
 	return filepath.Join(f.dir, namespace)
+}
+
+// subfolder is Folder, but relative to the folder of the loop.
+func (f *LoopFiles) subfolder(namespace string) string {
+	if f.Flat {
+		return ""
+	}
+	return namespace
 }
 
 // Saved returns the number and the size of the files of a namespace that Save has written. Each name counts once.
@@ -62,14 +72,23 @@ func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 // of the last one, and Save writes them when the loop has ended or stopped.
 //
 // From feature level 11 on, Save tells the farm which files it has written, if the token may change
-// the loop. The farm removes such files when its disks run low. A LoopFiles that lacks them then
-// writes all others, and each of its calls returns ErrNotFound.
+// the loop. The farm removes such files when its disks run low. If the folder lacks them then, Save
+// writes all others, and each of its calls returns ErrNotFound. A memo in the user's cache folder
+// tells Save that an earlier LoopFiles has written them into the same folder.
 func (f *LoopFiles) Save(ctx context.Context) error {
 	if f.dir == "" {
 		return fmt.Errorf("files of loop %s: %w: the name of the folder is empty", f.id, ErrInvalid)
 	}
-	if err := f.savePages(ctx); err != nil || f.gaveWayRound == 0 {
+	if err := f.savePages(ctx); err != nil {
 		return err
+	}
+	// This check comes last, because the remaining bundles can have repaired the folder.
+	if f.earlierRound > 0 && !f.memo.IsIntact(f.next) {
+		f.miss(f.earlierRound)
+	}
+	f.earlierRound = 0
+	if f.gaveWayRound == 0 {
+		return nil
 	}
 	return fmt.Errorf("%w: %s", ErrNotFound, text.FilesGaveWay(f.id, f.gaveWayRound))
 }
@@ -87,11 +106,17 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 		if x.Journal.LacksFiles {
 			f.MissingRound = int(x.FilesLostRound)
 		}
+		f.miss(f.gaveWayRound)
 		if x.Journal.GaveWay {
-			f.gaveWayRound = x.FilesGaveWayRound
+			if err := f.examineGap(ctx, x.FilesGaveWayRound); err != nil {
+				return err
+			}
 		}
-		f.MissingRound = max(f.MissingRound, int(f.gaveWayRound))
+		first := f.next
 		err = f.savePage(ctx, x.Journal)
+		if f.memo != nil && f.next > first && f.gaveWayRound == 0 { // before the farm may remove the files
+			f.memo.Record(first, f.next)
+		}
 		f.reportReceived(ctx, x.Journal)
 		// If the level has risen in the last round, the journal has only the cells that ended later.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
@@ -111,16 +136,37 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 	}
 }
 
+// examineGap finds out whether the folder has once received the files that have given way up to a round.
+func (f *LoopFiles) examineGap(ctx context.Context, round uint64) error {
+	x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
+	if err != nil {
+		return err
+	}
+	if page := x.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.journal) {
+		f.miss(round)
+	} else {
+		f.earlierRound = round
+	}
+	return nil
+}
+
+// miss notes that the folder lacks the files that have given way up to a round.
+func (f *LoopFiles) miss(round uint64) {
+	f.gaveWayRound = max(f.gaveWayRound, round)
+	f.MissingRound = max(f.MissingRound, int(round))
+}
+
 // readPage returns the loop with the next bundles. A new journal numbers its bundles anew.
 func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
 	x, err := f.c.readJournal(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
 	id := x.GetJournal().GetId()
-	if len(id) == 0 {
+	if len(id) == 0 || slices.Equal(id, f.journal) {
 		return x, err
 	}
-	isNew := len(f.journal) > 0 && !slices.Equal(id, f.journal)
-	f.journal = id
-	if isNew && f.next > 0 {
+	hadOther := len(f.journal) > 0
+	f.journal, f.earlierRound = id, 0
+	f.memo = deliver.NewRoundsMemo(f.dir, fmt.Sprintf("%s %x %t", f.c.conn.Cluster(), id, f.Flat))
+	if hadOther && f.next > 0 {
 		f.next = 0
 		return f.readPage(ctx)
 	}
@@ -219,8 +265,12 @@ func (f *LoopFiles) count(namespace string, entries []bundle.Entry) {
 		f.sizes[namespace] = map[string]int64{}
 	}
 	for _, e := range entries {
-		if e.Kind != bundle.Folder {
-			f.sizes[namespace][e.Name] = e.Size
+		if e.Kind == bundle.Folder {
+			continue
+		}
+		f.sizes[namespace][e.Name] = e.Size
+		if f.memo != nil {
+			f.memo.Add(filepath.Join(f.subfolder(namespace), e.Name))
 		}
 	}
 }

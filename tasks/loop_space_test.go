@@ -17,6 +17,7 @@ type spaceNode struct {
 	mu       sync.Mutex
 	page     *api.LoopJournal
 	refusal  *api.Error // of receipts
+	gaveWay  uint64     // unless it is 0, the bundles below this number are gone
 	from     []uint64
 	receipts []uint64
 }
@@ -27,7 +28,11 @@ func (f *spaceNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Repl
 	x := &api.Step{Id: "film", State: "succeeded", Rounds: 9, Done: 9, KeepsFiles: true, FilesGaveWayRound: 4, Journal: f.page}
 	switch op := c.Op.(type) {
 	case *api.Call_GetStep:
-		f.from = append(f.from, op.GetStep.Journal.FromBundle)
+		from := op.GetStep.Journal.FromBundle
+		f.from = append(f.from, from)
+		if f.gaveWay > 0 {
+			x.Journal = &api.LoopJournal{Id: f.page.Id, NextBundle: f.page.NextBundle, GaveWay: from < f.gaveWay}
+		}
 	case *api.Call_ChangeStep:
 		f.receipts = append(f.receipts, op.ChangeStep.NextBundle)
 		return &api.Reply{Error: f.refusal}
@@ -38,6 +43,7 @@ func (f *spaceNode) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Repl
 }
 
 func TestSaveReportsItsFilesAndMissesThoseThatGaveWay(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	a, b := []byte("a"), []byte("b")
 	for name, row := range map[string]struct {
 		pages          []*api.LoopJournal // one for each call
@@ -53,7 +59,7 @@ func TestSaveReportsItsFilesAndMissesThoseThatGaveWay(t *testing.T) {
 		"another journal": {pages: []*api.LoopJournal{{Id: a, NextBundle: 3}, {Id: b, NextBundle: 5}},
 			from: []uint64{0, 3, 0}, receipts: []uint64{3, 5}},
 		"files that have given way": {pages: []*api.LoopJournal{{Id: a, NextBundle: 9, GaveWay: true}, {Id: a, NextBundle: 9, ReceivedBundles: 9}},
-			from: []uint64{0, 9}, receipts: []uint64{9}, fails: true},
+			from: []uint64{0, 0, 9}, receipts: []uint64{9}, fails: true},
 	} {
 		faketime.Test(t, func(t *testing.T) {
 			node := &spaceNode{refusal: row.refusal}
@@ -73,4 +79,36 @@ func TestSaveReportsItsFilesAndMissesThoseThatGaveWay(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFolderThatHasReceivedTheFilesMissesNone(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	faketime.Test(t, func(t *testing.T) {
+		node := &spaceNode{}
+		c := dialFake(t, Options{}, fake.Start(t, node.answer))
+		frames, other := t.TempDir(), t.TempDir()
+		for i, run := range []struct {
+			dir           string
+			gaveWay, next uint64
+			fails         bool
+		}{
+			{frames, 0, 5, false},
+			{frames, 5, 5, false},
+			{other, 5, 5, true},
+			{other, 5, 5, true},
+			{frames, 5, 7, false}, // the loop was extended
+			{frames, 7, 7, false},
+			{frames, 8, 9, true}, // another folder has received a further bundle
+			{frames, 8, 9, true},
+		} {
+			node.mu.Lock()
+			node.page, node.gaveWay = &api.LoopJournal{Id: []byte("a"), NextBundle: run.next}, run.gaveWay
+			node.mu.Unlock()
+			files := c.LoopFiles("film", run.dir)
+			err := files.Save(t.Context())
+			if errors.Is(err, ErrNotFound) != run.fails || (err != nil || files.MissingRound > 0) != run.fails {
+				t.Errorf("run %d: got %v, and the missing round %d", i, err, files.MissingRound)
+			}
+		}
+	})
 }

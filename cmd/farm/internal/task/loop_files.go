@@ -149,7 +149,8 @@ func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns stri
 	if lastCell != nil && lastCell.Discarded != "" && len(l.RoundWarnings) == 0 { // no journal has named these files
 		work.TellDiscarded(f.io, lastCell.ID, lastCell.Discarded)
 	}
-	if dir != "" && (files > 0 || l.State == tasks.Succeeded) {
+	hasCreatedNone := l.State == tasks.Succeeded && l.FilesLostRound == 0
+	if dir != "" && (files > 0 || hasCreatedNone) {
 		work.TellWritten(f.io, tasks.Transfers{SavedFiles: files, SavedBytes: bytes}, dir)
 	}
 	return nil

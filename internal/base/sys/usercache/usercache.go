@@ -41,6 +41,23 @@ func (f Folder) Write(key string, data []byte) {
 	_ = durable.Replace(path, data) // a cache can lack any file
 }
 
+// Append adds to the end of a file, unless the file has reached a size.
+func (f Folder) Append(key string, data []byte, maxBytes int64) {
+	path := f.Path(key)
+	info, err := os.Stat(path)
+	if err != nil {
+		f.Prune()
+	} else if info.Size() >= maxBytes {
+		return
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return
+	}
+	_, _ = file.Write(data) // a reader expects a file that is cut short
+	_ = file.Close()
+}
+
 // Prune creates the folder, and removes its oldest files until a further one fits.
 func (f Folder) Prune() {
 	dir := f.Path("")
