@@ -55,7 +55,7 @@ func (f *finder) filesOfLoops() {
 		return
 	}
 	largest := f.LargestLoops[0].Id
-	r := remedy{"Files give way once they are received", "farm task wait --out-dir FOLDER " + largest}
+	r := remedy{"Received files give way, but the last round can stay", "farm task wait --out-dir FOLDER " + largest}
 	if !feature.ReceivedFiles.In(f.Status.GetLevel()) {
 		r = remedy{"If you no longer need the largest", "farm task remove " + largest}
 	}
