@@ -30,7 +30,7 @@ var needed = map[string][]string{
 	"the leader marks the output that a journal lacks":                    {"scheduler.Journal.BeginsLate"},
 	"the leader lends the arguments of a loop without stretches":          {"scheduler.Draft.Lender"},
 	"the nodes free and list the space of loops": {
-		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.FilesCanGiveWay", "scheduler.LoopsBySpace",
+		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.State.FilesCanGiveWay", "scheduler.State.LoopsBySpace",
 		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
 	},
 }

@@ -215,7 +215,7 @@ func (s *State) Step(c Command) Result {
 	case *Complete:
 		r = s.complete(c)
 	case *Hear:
-		r = s.hear(c)
+		r = s.retention.hear(c)
 	case *Detach:
 		r = s.detach(c)
 	case *Cancel:

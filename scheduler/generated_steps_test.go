@@ -218,7 +218,7 @@ func (h *history) receiveFiles() bool {
 // freeFiles is a leader whose disk is low. No bundle that nobody has received may go.
 func (h *history) freeFiles() bool {
 	h.nextEntry() // journals can expire at its beginning
-	if !FilesCanGiveWay(h.s, h.s.Clock) {
+	if !h.s.FilesCanGiveWay(h.s.Clock) {
 		return false
 	}
 	before := h.unreceivedBundles()
@@ -232,7 +232,7 @@ func (h *history) freeFiles() bool {
 const lostFiles faultKind = "files give way that nobody has received"
 
 func (h *history) unreceivedBundles() (count int) {
-	for _, id := range LoopsBySpace(h.s, nil, false, math.MaxInt) {
+	for _, id := range h.s.LoopsBySpace(nil, false, math.MaxInt) {
 		received := h.s.Journal(id, nil, JournalQuery{}).Space.Received
 		count += len(h.s.Journal(id, nil, JournalQuery{Files: true, FromBundle: received}).Bundles)
 	}

@@ -90,7 +90,7 @@ type yieldingBundle struct {
 }
 
 // FilesCanGiveWay reports whether FreeFiles would remove files at a log time.
-func FilesCanGiveWay(s *State, now int64) bool {
+func (s *State) FilesCanGiveWay(now int64) bool {
 	r := s.steps.reclaimer(&s.retention, s.full != "", s.moment())
 	r.at.now = max(r.at.now, now)
 	return len(r.candidates()) > 0
@@ -232,7 +232,7 @@ func (l *journalStore) outputBytes() (bytes uint64) {
 // LoopsBySpace returns the IDs of the loops with a journal that a token sees: first those with the most
 // files, then those with the most output, then the newest. With onlyClosed, it leaves out those of
 // State.Loops. It cannot find a loop that has neither files nor a round from feature level 11.
-func LoopsBySpace(s *State, token *Token, onlyClosed bool, limit int) (ids []string) {
+func (s *State) LoopsBySpace(token *Token, onlyClosed bool, limit int) (ids []string) {
 	list := s.steps.journals.all()
 	slices.SortFunc(list, func(a, b *journal) int {
 		return cmp.Or(cmp.Compare(b.fileBytes, a.fileBytes), cmp.Compare(b.outputBytes, a.outputBytes), cmp.Compare(b.serial, a.serial))

@@ -72,7 +72,7 @@ func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 	s.wantFrames(all, "l2 l3 m3 l4 m4")
 	s.do(&FreeFiles{Bytes: 1 << 30})
 	s.wantFrames(all, "l3 l4 m4")
-	if FilesCanGiveWay(s.state, s.now) {
+	if s.state.FilesCanGiveWay(s.now) {
 		t.Error("the leader would keep asking for space")
 	}
 
@@ -92,7 +92,7 @@ func TestLastCellsGiveWayOnlyOnFullDisks(t *testing.T) {
 	s.do(&SetFull{Reason: "n1"})
 	s.do(&FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the cell
-	if FilesCanGiveWay(s.state, s.now) || !FilesCanGiveWay(s.state, s.now+lastCellsTime) {
+	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+lastCellsTime) {
 		t.Error("the leader does not ask again at the right time")
 	}
 	s.wait(lastCellsTime)
@@ -149,7 +149,7 @@ func TestFilesFromBeforeTheLevelGiveWay(t *testing.T) {
 	s.shoot("l", "l", "l")
 	s.refused(s.receipt("l", 3), Invalid, "feature level 11")
 	s.refused(&FreeFiles{Bytes: 1}, Invalid, "feature level 11")
-	if got := LoopsBySpace(s.state, nil, true, 9); !slices.Equal(got, []string{"l"}) {
+	if got := s.state.LoopsBySpace(nil, true, 9); !slices.Equal(got, []string{"l"}) {
 		t.Errorf("the loops are %q", got)
 	}
 	s.do(&RaiseLevel{yieldingFiles})
@@ -216,10 +216,10 @@ func TestLoopsAreListedByTheirSpace(t *testing.T) {
 	s.shoot("m", "n", "n")
 	limited := &Token{ID: "t", Grant: Grant{Role: RoleRead, Namespaces: []string{"c*", "of-n"}, Queues: allNames}}
 	for want, got := range map[string][]string{
-		"n m l": LoopsBySpace(s.state, nil, false, 9),
-		"m l":   LoopsBySpace(s.state, nil, true, 9),
-		"n":     LoopsBySpace(s.state, nil, false, 1),
-		"n l":   LoopsBySpace(s.state, limited, false, 2),
+		"n m l": s.state.LoopsBySpace(nil, false, 9),
+		"m l":   s.state.LoopsBySpace(nil, true, 9),
+		"n":     s.state.LoopsBySpace(nil, false, 1),
+		"n l":   s.state.LoopsBySpace(limited, false, 2),
 	} {
 		if strings.Join(got, " ") != want {
 			t.Errorf("got %q, want %s", got, want)

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,7 +39,8 @@ const methodsOfState = 700
 // TestStateGainsNoMethods keeps new rules on the parts and records, whose methods can change less.
 func TestStateGainsNoMethods(t *testing.T) {
 	count := 0
-	for _, f := range parse(t, ".", isSource).files {
+	isCounted := func(name string) bool { return isSource(name) && filepath.Base(name) != "released_functions.go" }
+	for _, f := range parse(t, ".", isCounted).files {
 		for _, d := range f.Decls {
 			fn, isFunction := d.(*ast.FuncDecl)
 			if isFunction && actsAsMethodOfState(fn) {
@@ -54,13 +56,13 @@ func TestStateGainsNoMethods(t *testing.T) {
 	}
 }
 
-// actsAsMethodOfState reports whether a function has the receiver State, or is a private function that
-// takes a State instead. The generic cells of rows do not count, because a method cannot be generic.
+// actsAsMethodOfState reports whether a function has the receiver State, or takes a
+// State instead. The generic cells of rows do not count, because a method cannot be generic.
 func actsAsMethodOfState(fn *ast.FuncDecl) bool {
 	if fn.Recv != nil {
 		return mentionsState(fn.Recv)
 	}
-	return !fn.Name.IsExported() && fn.Type.TypeParams == nil && mentionsState(fn.Type.Params)
+	return fn.Type.TypeParams == nil && mentionsState(fn.Type.Params)
 }
 
 // The compiler generates a wrapper for each of State's methods in each type that embeds it. That

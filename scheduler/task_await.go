@@ -37,8 +37,8 @@ func (s *State) detach(c *Detach) Result {
 	return Result{Code: OK, Order: t.Order}
 }
 
-func (s *State) hear(c *Hear) Result {
-	t := s.Task(c.ID)
+func (r *retentionStore) hear(c *Hear) Result {
+	t := r.task(c.ID)
 	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard || !t.Source().NeedsHearing() {
 		return Result{Code: Duplicate}
 	}
@@ -46,8 +46,8 @@ func (s *State) hear(c *Hear) Result {
 		return Result{Code: Duplicate}
 	}
 	t.facts.awaited = true // the record keeps its size, and the task stays parked
-	s.rec.Put("t/"+t.ID, t.append(nil))
-	s.retention.announceChange(t)
+	r.rec.Put("t/"+t.ID, t.append(nil))
+	r.announceChange(t)
 	return Result{Code: OK, Order: t.Order}
 }
 

@@ -162,7 +162,7 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	case isChosen && hold == refusing:
 		return keptByJob(holder)
 	case (there || b.has(c.ID)) && isChosen:
-		return s.sameWork(c, holder, b)
+		return s.deployments.sameWork(c, holder, b, s.Level)
 	case there: // with a derived ID, the existing task does different work
 		return refuse(Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
 	case s.steps.hasOpenLoop(c.ID):
@@ -192,19 +192,19 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 // sameWork answers a submission whose ID belongs to the task t, or if that is nil, to an earlier
 // submission of the batch. If both describe the same work, the leader has already replaced the
 // body by the existing one, so that the bytes are equal.
-func (s *State) sameWork(c *Submit, t *TaskRecord, b *batch) Result {
-	if s.Level < SameIDSameWork {
+func (l *deploymentList) sameWork(c *Submit, t *TaskRecord, b *batch, level uint64) Result {
+	if level < SameIDSameWork {
 		return Result{Code: Duplicate}
 	}
 	var same bool
 	if t != nil {
-		same = s.deployments.hasWorkOf(t, c)
+		same = l.hasWorkOf(t, c)
 	} else {
 		x := b.taken[c.ID]
-		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.deployments.sameKindAndFiles(c, x.Options)
+		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && l.sameKindAndFiles(c, x.Options)
 	}
 	if !same {
-		return refuseUsedID(c.ID, t, s.Level)
+		return refuseUsedID(c.ID, t, level)
 	}
 	return Result{Code: Duplicate}
 }

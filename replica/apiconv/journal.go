@@ -56,10 +56,10 @@ func addSpace(v *api.Step, j *scheduler.Journal) {
 	}
 }
 
-// loopsBySpace returns the loops of scheduler.LoopsBySpace with the figures of their space.
+// loopsBySpace returns the loops of State.LoopsBySpace with the figures of their space.
 func loopsBySpace(s *scheduler.State, token *scheduler.Token, onlyFinished bool, limit int) (list []*api.Step) {
 	size := 0
-	for _, id := range scheduler.LoopsBySpace(s, token, onlyFinished, limit) {
+	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {
 		x := s.StepInfo(id, nil)
 		v := step(x)
 		addSpace(v, s.Journal(id, nil, scheduler.JournalQuery{}))

@@ -95,7 +95,7 @@ func (n *Members) freeFiles(ctx context.Context) {
 	}
 	var canGiveWay bool
 	now := n.store.Clock.LogTime()
-	n.store.FSM.View(func(s *scheduler.State) { canGiveWay = scheduler.FilesCanGiveWay(s, now) })
+	n.store.FSM.View(func(s *scheduler.State) { canGiveWay = s.FilesCanGiveWay(now) })
 	if !canGiveWay {
 		return
 	}
