@@ -19,6 +19,10 @@ import (
 //
 // If the attempt stores, or needs another process, the keeper encodes its fields instead of running
 // it. The process is then an ordinary one again, and the attempt starts once more.
+//
+// Each process that has run a call in a draft ends when that draft is dropped, even if it has encoded
+// its changes. Loading the stored fields would not take back its package-level variables: an index of
+// a field would still have the entries of the dropped rounds.
 
 // draftCall is the part of a methodCall that concerns the draft.
 type draftCall struct {
@@ -47,7 +51,7 @@ func (x *execution) takeKeeper() *process {
 
 // planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
 func (x *execution) planKeeping() {
-	if x.process == nil { // the keeper of a dropped draft must not use memory beside its successor
+	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
 		x.dropIdle(func(p *process) bool { return p.isAbandoned(x.attempt.Started) })
 		return
 	}
@@ -72,10 +76,20 @@ func (x *execution) mayKeepIn(p *process) bool {
 	return hasPlace && supplements <= subprocess.KeepingMemory(x.cfg.Limits.SupplementBytes, x.cfg.Slots, x.identity.memory)
 }
 
-// isAbandoned reports whether a waiting process keeps changes that no task will ask for. The caller
-// must hold the lock.
+// isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
+// that no task will ask for. The caller must hold the lock.
 func (p *process) isAbandoned(now time.Time) bool {
-	return p.keeps && !p.receiver.namespace.IsKeptBy(p, now)
+	return p.draft.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p, now))
+}
+
+// joinDraft ties a process to the draft of its ended attempt. It reports whether the process can stay,
+// which it cannot if the draft lacks its call. applied is as in keepProcess. The caller must hold the lock.
+func (x *execution) joinDraft(p *process, applied bool) bool {
+	if !x.attempt.InStretch() {
+		return true
+	}
+	p.draft = x.attempt.Namespace.Draft()
+	return applied && x.method.succeeded && !p.draft.IsDropped()
 }
 
 // loseDraft records why a waiting process ends, if it keeps a draft. The caller must hold the lock.

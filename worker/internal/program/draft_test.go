@@ -18,7 +18,8 @@ import (
 // loggingMethods is a drafttest.Worker.
 type loggingMethods struct {
 	*machine
-	pid int
+	pid       int
+	remembers bool // see objects.Entry
 }
 
 func (w *loggingMethods) Say(i *api.Instruction) { w.say(i) }
@@ -27,7 +28,7 @@ func (w *loggingMethods) Run(in *api.Assign, v drafttest.Variant, word string) *
 	w.adjust = func(a *api.Assign) {
 		a.Namespace, a.Epoch, a.Step, a.Load, a.Order = in.Namespace, in.Epoch, in.Step, in.Load, in.Order
 	}
-	input, err := json.Marshal(objects.Entry{Word: word, Fails: v == drafttest.Fails})
+	input, err := json.Marshal(objects.Entry{Word: word, Fails: v == drafttest.Fails, Remembers: w.remembers})
 	w.must(err)
 	work := &api.Work{Call: "Diary.Add", Inputs: [][]byte{input}}
 	if v == drafttest.Other {
@@ -49,7 +50,13 @@ func (w *loggingMethods) Kill() {
 }
 
 func TestGeneratedStretchesOfMethods(t *testing.T) {
-	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build)}, 1, 200)
+	drafttest.Run(t, &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}, 1, 200)
+}
+
+func TestGeneratedStretchesWithoutKeepers(t *testing.T) {
+	w := &loggingMethods{machine: startBoxes(t, (*gobuild.Package).Build), remembers: true}
+	w.executor.SetPlaces(0, 0, 1<<30)
+	drafttest.Run(t, w, 1, 200)
 }
 
 func TestStretchesOfAnEarlierProgram(t *testing.T) {
@@ -59,7 +66,7 @@ func TestStretchesOfAnEarlierProgram(t *testing.T) {
 	m := startBoxes(t, func(p *gobuild.Package, ctx context.Context, archs []string) ([]gobuild.Executable, error) {
 		return p.BuildAs(ctx, "b9ecfdb", archs)
 	})
-	drafttest.Run(t, &loggingMethods{machine: m}, 1, 100)
+	drafttest.Run(t, &loggingMethods{machine: m, remembers: true}, 1, 100)
 }
 
 // The pool has one place for a keeper, and room for fewer processes than the loop has namespaces.

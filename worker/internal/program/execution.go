@@ -183,6 +183,10 @@ func (x *execution) callAndReport() (attempts.Report, error) {
 // keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
 // report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
+	if !x.joinDraft(p, applied) {
+		x.end(p)
+		return
+	}
 	if x.attempt.IsRead() {
 		x.settleRead(p.receiver)
 		x.share(p)

@@ -71,7 +71,7 @@ func quoted[V string | []string](m map[string]V) string {
 // takeIdle removes the process with this identity from the pool that ran last, or returns nil.
 func (e *Executor) takeIdle(id identity) *process {
 	for i, p := range slices.Backward(e.idle) {
-		if p.identity == id && !p.keeps {
+		if p.identity == id && !p.keeps && !p.draft.IsDropped() {
 			e.idle = slices.Delete(e.idle, i, i+1)
 			return p
 		}
@@ -117,8 +117,10 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 		return waited > IdleTime || used > receiverPatience*idleCPU
 	case p.receiver == nil:
 		return waited > IdleTime || used > idleCPU
+	case p.isAbandoned(now):
+		return true
 	case p.keeps:
-		return p.isAbandoned(now) || used > receiverPatience*idleCPU
+		return used > receiverPatience*idleCPU
 	}
 	ns := p.receiver.namespace
 	vacated := ns.Items == nil || p.isOversized(subprocess.MaxSupplement(ns.ItemBytes, e.cfg.Limits.SupplementBytes))
@@ -154,9 +156,14 @@ func (e *Executor) dropIdle(unwanted func(*process) bool) {
 		if !unwanted(p) {
 			return false
 		}
-		e.objects.evict(p, 0)
-		p.child.Kill()
-		e.Go(p.close)
+		e.end(p)
 		return true
 	})
+}
+
+// end ends a process that neither the pool nor an attempt has.
+func (e *Executor) end(p *process) {
+	e.objects.evict(p, 0)
+	p.child.Kill()
+	e.Go(p.close)
 }

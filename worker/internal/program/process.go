@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/gcpace"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
 	"farm/internal/run/sandbox/confine"
@@ -71,8 +72,9 @@ type process struct {
 
 	// The agent's lock guards these fields.
 	idleSince  time.Time
-	inOwnSlot  bool          // its last call had a slot of its deployment
-	sample     sandbox.Usage // the last one
+	draft      attempts.DraftRef // of its last call in a stretch
+	inOwnSlot  bool              // its last call had a slot of its deployment
+	sample     sandbox.Usage     // the last one
 	sampleCalm procfs.Calm
 }
 

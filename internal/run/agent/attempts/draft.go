@@ -40,6 +40,16 @@ type draft struct {
 	used    time.Time       // end of its last attempt
 }
 
+// DraftRef refers to a draft even after its end. The zero value refers to none.
+type DraftRef struct{ draft *draft }
+
+// Draft returns the present draft of the namespace.
+func (ns *CachedNamespace) Draft() DraftRef { return DraftRef{ns.draft} }
+
+// IsDropped reports whether the draft is lost, or has left the worker before a later task has shown
+// that its store is committed. Its rounds can then run again.
+func (r DraftRef) IsDropped() bool { return r.draft != nil && r.draft.lost != "" }
+
 // stretchPlace is the place of an attempt in a stretch, as in api.StepPlace. It is zero outside.
 type stretchPlace struct {
 	stretch, draft uint64

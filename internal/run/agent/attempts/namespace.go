@@ -299,6 +299,7 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
+	ns.LoseDraft("the namespace has left the worker") // for DraftRef.IsDropped
 	ns.draft = nil
 	if ns.OnRemove != nil {
 		ns.OnRemove(ns)
