@@ -357,7 +357,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210, 0}
+	return file_farm_proto_rawDescGZIP(), []int{211, 0}
 }
 
 type Calls struct {
@@ -14131,12 +14131,13 @@ type FromWorker struct {
 	Forgot        []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs       []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Progress      []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`        // the worker is stopping and wants no new attempts
-	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`       // see WorkerInfo; sent once on each stream
-	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`            // new number of slots
-	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`  // the leader's echoes do not arrive, so the worker may soon close the connection
-	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"` // only for attempts with Assign.may_checkpoint
-	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                 // sent with a heartbeat when it has changed
+	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                         // the worker is stopping and wants no new attempts
+	Isolation     string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                        // see WorkerInfo; sent once on each stream
+	Resize        *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                             // new number of slots
+	Unanswered    bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                   // the leader's echoes do not arrive, so the worker may soon close the connection
+	Checkpoints   []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                  // only for attempts with Assign.may_checkpoint
+	Use           *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                  // sent with a heartbeat when it has changed
+	IdleDrafts    []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"` // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14262,6 +14263,66 @@ func (x *FromWorker) GetUse() *Use {
 	return nil
 }
 
+func (x *FromWorker) GetIdleDrafts() []*DraftName {
+	if x != nil {
+		return x.IdleDrafts
+	}
+	return nil
+}
+
+// DraftName names the draft of a namespace, see StepPlace.stretch.
+type DraftName struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Stretch       uint64                 `protobuf:"varint,2,opt,name=stretch,proto3" json:"stretch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DraftName) Reset() {
+	*x = DraftName{}
+	mi := &file_farm_proto_msgTypes[141]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DraftName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DraftName) ProtoMessage() {}
+
+func (x *DraftName) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[141]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
+func (*DraftName) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{141}
+}
+
+func (x *DraftName) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DraftName) GetStretch() uint64 {
+	if x != nil {
+		return x.Stretch
+	}
+	return 0
+}
+
 // CheckpointRequest saves or loads a checkpoint of a running attempt. The worker repeats it on each new
 // stream until it has the reply.
 type CheckpointRequest struct {
@@ -14284,7 +14345,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14296,7 +14357,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14309,7 +14370,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -14397,7 +14458,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14409,7 +14470,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14422,7 +14483,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -14479,7 +14540,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14491,7 +14552,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14504,7 +14565,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -14540,7 +14601,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14552,7 +14613,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14565,7 +14626,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -14598,7 +14659,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14610,7 +14671,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14623,7 +14684,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -14664,7 +14725,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14676,7 +14737,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14689,7 +14750,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Hello) GetWorker() string {
@@ -14823,7 +14884,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14835,7 +14896,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14848,7 +14909,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -14883,7 +14944,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14895,7 +14956,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14908,7 +14969,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -14933,7 +14994,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14945,7 +15006,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14958,7 +15019,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 type Location struct {
@@ -14974,7 +15035,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14986,7 +15047,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14999,7 +15060,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Location) GetCluster() string {
@@ -15047,7 +15108,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15059,7 +15120,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15072,7 +15133,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Piece) GetData() []byte {
@@ -15096,7 +15157,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15108,7 +15169,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15121,7 +15182,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -15190,7 +15251,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15202,7 +15263,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15215,7 +15276,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Complete) GetTask() string {
@@ -15443,7 +15504,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15455,7 +15516,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15468,7 +15529,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -15525,7 +15586,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15537,7 +15598,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15550,7 +15611,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Item) GetKey() string {
@@ -15592,7 +15653,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15604,7 +15665,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15617,7 +15678,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -15651,7 +15712,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15663,7 +15724,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15676,7 +15737,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -15725,7 +15786,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15737,7 +15798,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15750,7 +15811,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Executable) GetArch() string {
@@ -15778,7 +15839,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15790,7 +15851,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15803,7 +15864,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -15838,7 +15899,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15850,7 +15911,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15863,7 +15924,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -15899,7 +15960,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15911,7 +15972,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15924,7 +15985,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -15965,7 +16026,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15977,7 +16038,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15990,7 +16051,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -16018,7 +16079,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16030,7 +16091,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16043,7 +16104,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -16079,7 +16140,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16091,7 +16152,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16104,7 +16165,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -16145,7 +16206,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16157,7 +16218,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16170,7 +16231,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -16195,6 +16256,7 @@ type Instruction struct {
 	//	*Instruction_Checkpoint
 	//	*Instruction_Pace
 	//	*Instruction_EndRead
+	//	*Instruction_DroppedDraft
 	Do            isInstruction_Do `protobuf_oneof:"do"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -16202,7 +16264,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16214,7 +16276,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16227,7 +16289,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -16336,6 +16398,15 @@ func (x *Instruction) GetEndRead() uint64 {
 	return 0
 }
 
+func (x *Instruction) GetDroppedDraft() *DraftName {
+	if x != nil {
+		if x, ok := x.Do.(*Instruction_DroppedDraft); ok {
+			return x.DroppedDraft
+		}
+	}
+	return nil
+}
+
 type isInstruction_Do interface {
 	isInstruction_Do()
 }
@@ -16386,6 +16457,10 @@ type Instruction_EndRead struct {
 	EndRead uint64 `protobuf:"varint,165,opt,name=end_read,json=endRead,proto3,oneof"` // nobody waits for the report with this Assign.read
 }
 
+type Instruction_DroppedDraft struct {
+	DroppedDraft *DraftName `protobuf:"bytes,1240,opt,name=dropped_draft,json=droppedDraft,proto3,oneof"` // no task will continue this one of FromWorker.idle_drafts
+}
+
 func (*Instruction_Welcome) isInstruction_Do() {}
 
 func (*Instruction_Assign) isInstruction_Do() {}
@@ -16408,6 +16483,8 @@ func (*Instruction_Pace) isInstruction_Do() {}
 
 func (*Instruction_EndRead) isInstruction_Do() {}
 
+func (*Instruction_DroppedDraft) isInstruction_Do() {}
+
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`                                // a worker that sends nothing for this time is considered lost
@@ -16420,7 +16497,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16432,7 +16509,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16445,7 +16522,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -16543,7 +16620,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16555,7 +16632,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16568,7 +16645,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Assign) GetTask() string {
@@ -16962,7 +17039,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16974,7 +17051,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16987,7 +17064,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -17061,7 +17138,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17073,7 +17150,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17086,7 +17163,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Dependency) GetTask() string {
@@ -17143,7 +17220,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17155,7 +17232,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17168,7 +17245,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -17203,7 +17280,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17215,7 +17292,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17228,7 +17305,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *TimerChange) GetName() string {
@@ -17257,7 +17334,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17269,7 +17346,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17282,7 +17359,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -17313,7 +17390,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17325,7 +17402,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17338,7 +17415,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -17378,7 +17455,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17390,7 +17467,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17403,7 +17480,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Shared) GetOwn() string {
@@ -17452,7 +17529,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17464,7 +17541,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17477,7 +17554,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -17506,7 +17583,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17518,7 +17595,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17531,7 +17608,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -17567,7 +17644,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17579,7 +17656,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17592,7 +17669,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -17629,7 +17706,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17641,7 +17718,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17654,7 +17731,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -17701,7 +17778,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17713,7 +17790,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17726,7 +17803,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Commit) GetId() string {
@@ -17769,7 +17846,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17781,7 +17858,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17794,7 +17871,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -17845,7 +17922,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17857,7 +17934,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17870,7 +17947,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -17912,7 +17989,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17924,7 +18001,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17937,7 +18014,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -17965,7 +18042,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17977,7 +18054,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17990,7 +18067,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -18023,7 +18100,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18035,7 +18112,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18048,7 +18125,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -18107,7 +18184,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18119,7 +18196,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18132,7 +18209,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -18186,7 +18263,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18198,7 +18275,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18211,7 +18288,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 type RemoveRequest struct {
@@ -18223,7 +18300,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18235,7 +18312,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18248,7 +18325,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -18269,7 +18346,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18281,7 +18358,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18294,7 +18371,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -18326,7 +18403,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18338,7 +18415,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18351,7 +18428,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 type TrustReply struct {
@@ -18363,7 +18440,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18375,7 +18452,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18388,7 +18465,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -18412,7 +18489,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18424,7 +18501,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18437,7 +18514,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Security) GetMode() string {
@@ -18490,7 +18567,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18502,7 +18579,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18515,7 +18592,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Token) GetId() string {
@@ -18621,7 +18698,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18633,7 +18710,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18646,7 +18723,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -18680,7 +18757,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18692,7 +18769,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18705,7 +18782,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -18724,7 +18801,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18736,7 +18813,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18749,7 +18826,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -18768,7 +18845,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18780,7 +18857,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18793,7 +18870,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -18815,7 +18892,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18827,7 +18904,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18840,7 +18917,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -18867,7 +18944,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18879,7 +18956,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18892,7 +18969,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RenewToken) GetId() string {
@@ -18912,7 +18989,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18924,7 +19001,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18937,7 +19014,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -18956,7 +19033,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18968,7 +19045,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18981,7 +19058,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -19005,7 +19082,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19017,7 +19094,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19030,7 +19107,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -19085,7 +19162,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19097,7 +19174,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19110,7 +19187,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -19129,7 +19206,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19141,7 +19218,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19154,7 +19231,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -19167,7 +19244,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19179,7 +19256,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19192,7 +19269,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -19214,7 +19291,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19226,7 +19303,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19239,7 +19316,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *Enroll) GetNode() string {
@@ -19272,7 +19349,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19284,7 +19361,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19297,7 +19374,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -19310,7 +19387,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19322,7 +19399,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19335,7 +19412,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -19363,7 +19440,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19375,7 +19452,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19388,7 +19465,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *OpenStep) GetId() string {
@@ -19460,7 +19537,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19472,7 +19549,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19485,7 +19562,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -19527,7 +19604,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19539,7 +19616,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19552,7 +19629,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *GetStep) GetId() string {
@@ -19592,7 +19669,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19604,7 +19681,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19617,7 +19694,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -19692,7 +19769,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19704,7 +19781,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19717,7 +19794,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -19829,7 +19906,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19841,7 +19918,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19854,7 +19931,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -19898,7 +19975,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19910,7 +19987,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19923,7 +20000,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -19964,7 +20041,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19976,7 +20053,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19989,7 +20066,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -20056,7 +20133,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20068,7 +20145,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20081,7 +20158,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *Step) GetId() string {
@@ -20397,7 +20474,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20409,7 +20486,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20422,7 +20499,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -21713,7 +21790,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x04 \x01(\x03R\x05total\x12\x18\n" +
-	"\amessage\x18\x1e \x01(\tR\amessage\"\x92\x04\n" +
+	"\amessage\x18\x1e \x01(\tR\amessage\"\xc8\x04\n" +
 	"\n" +
 	"FromWorker\x12$\n" +
 	"\x05hello\x18\x01 \x01(\v2\x0e.farm.v1.HelloR\x05hello\x12/\n" +
@@ -21730,7 +21807,12 @@ const file_farm_proto_rawDesc = "" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
 	"unanswered\x12=\n" +
 	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
-	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\x8d\x02\n" +
+	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\x124\n" +
+	"\vidle_drafts\x18\xd8\t \x03(\v2\x12.farm.v1.DraftNameR\n" +
+	"idleDrafts\"C\n" +
+	"\tDraftName\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
+	"\astretch\x18\x02 \x01(\x04R\astretch\"\x8d\x02\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -21896,7 +21978,7 @@ const file_farm_proto_rawDesc = "" +
 	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
 	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
-	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xe5\x03\n" +
+	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xa1\x04\n" +
 	"\vInstruction\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x10.farm.v1.WelcomeH\x00R\awelcome\x12)\n" +
 	"\x06assign\x18\x02 \x01(\v2\x0f.farm.v1.AssignH\x00R\x06assign\x12/\n" +
@@ -21910,7 +21992,8 @@ const file_farm_proto_rawDesc = "" +
 	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
 	"checkpoint\x12'\n" +
 	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04pace\x12\x1c\n" +
-	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendReadB\x04\n" +
+	"\bend_read\x18\xa5\x01 \x01(\x04H\x00R\aendRead\x12:\n" +
+	"\rdropped_draft\x18\xd8\t \x01(\v2\x12.farm.v1.DraftNameH\x00R\fdroppedDraftB\x04\n" +
 	"\x02do\"p\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
@@ -22376,7 +22459,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 231)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -22524,95 +22607,96 @@ var file_farm_proto_goTypes = []any{
 	(*Output)(nil),            // 143: farm.v1.Output
 	(*Progress)(nil),          // 144: farm.v1.Progress
 	(*FromWorker)(nil),        // 145: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 146: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 147: farm.v1.CheckpointReply
-	(*Use)(nil),               // 148: farm.v1.Use
-	(*SlotShortage)(nil),      // 149: farm.v1.SlotShortage
-	(*Slots)(nil),             // 150: farm.v1.Slots
-	(*Hello)(nil),             // 151: farm.v1.Hello
-	(*Resources)(nil),         // 152: farm.v1.Resources
-	(*Usage)(nil),             // 153: farm.v1.Usage
-	(*LocateRequest)(nil),     // 154: farm.v1.LocateRequest
-	(*Location)(nil),          // 155: farm.v1.Location
-	(*Piece)(nil),             // 156: farm.v1.Piece
-	(*AttemptRef)(nil),        // 157: farm.v1.AttemptRef
-	(*Complete)(nil),          // 158: farm.v1.Complete
-	(*Condition)(nil),         // 159: farm.v1.Condition
-	(*Item)(nil),              // 160: farm.v1.Item
-	(*Manifest)(nil),          // 161: farm.v1.Manifest
-	(*Attachments)(nil),       // 162: farm.v1.Attachments
-	(*Executable)(nil),        // 163: farm.v1.Executable
-	(*OfferParts)(nil),        // 164: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 165: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 166: farm.v1.PutParts
-	(*PartsKept)(nil),         // 167: farm.v1.PartsKept
-	(*GetParts)(nil),          // 168: farm.v1.GetParts
-	(*PartsFound)(nil),        // 169: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 170: farm.v1.ToWorker
-	(*Instruction)(nil),       // 171: farm.v1.Instruction
-	(*Welcome)(nil),           // 172: farm.v1.Welcome
-	(*Assign)(nil),            // 173: farm.v1.Assign
-	(*StepPlace)(nil),         // 174: farm.v1.StepPlace
-	(*Dependency)(nil),        // 175: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 176: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 177: farm.v1.TimerChange
-	(*Misfit)(nil),            // 178: farm.v1.Misfit
-	(*Load)(nil),              // 179: farm.v1.Load
-	(*Shared)(nil),            // 180: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 181: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 182: farm.v1.Stamp
-	(*Access)(nil),            // 183: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 184: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 185: farm.v1.Commit
-	(*ReadVariables)(nil),     // 186: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 187: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 188: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 189: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 190: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 191: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 192: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 193: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 194: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 195: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 196: farm.v1.TrustReply
-	(*Security)(nil),          // 197: farm.v1.Security
-	(*Token)(nil),             // 198: farm.v1.Token
-	(*CreateToken)(nil),       // 199: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 200: farm.v1.ListTokens
-	(*TokenList)(nil),         // 201: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 202: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 203: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 204: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 205: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 206: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 207: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 208: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 209: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 210: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 211: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 212: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 213: farm.v1.BackupData
-	(*OpenStep)(nil),          // 214: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 215: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 216: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 217: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 218: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 219: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 220: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 221: farm.v1.ListLoops
-	(*Step)(nil),              // 222: farm.v1.Step
-	(*LoopList)(nil),          // 223: farm.v1.LoopList
-	nil,                       // 224: farm.v1.Work.ArgsEntry
-	nil,                       // 225: farm.v1.Work.FilesEntry
-	nil,                       // 226: farm.v1.Submit.ResourcesEntry
-	nil,                       // 227: farm.v1.JobSpec.FilesEntry
-	nil,                       // 228: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 229: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 230: farm.v1.Overview.TasksEntry
-	nil,                       // 231: farm.v1.TaskWork.FilesEntry
-	nil,                       // 232: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 233: farm.v1.Resources.CountedEntry
-	nil,                       // 234: farm.v1.Step.ObstaclesEntry
+	(*DraftName)(nil),         // 146: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 147: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 148: farm.v1.CheckpointReply
+	(*Use)(nil),               // 149: farm.v1.Use
+	(*SlotShortage)(nil),      // 150: farm.v1.SlotShortage
+	(*Slots)(nil),             // 151: farm.v1.Slots
+	(*Hello)(nil),             // 152: farm.v1.Hello
+	(*Resources)(nil),         // 153: farm.v1.Resources
+	(*Usage)(nil),             // 154: farm.v1.Usage
+	(*LocateRequest)(nil),     // 155: farm.v1.LocateRequest
+	(*Location)(nil),          // 156: farm.v1.Location
+	(*Piece)(nil),             // 157: farm.v1.Piece
+	(*AttemptRef)(nil),        // 158: farm.v1.AttemptRef
+	(*Complete)(nil),          // 159: farm.v1.Complete
+	(*Condition)(nil),         // 160: farm.v1.Condition
+	(*Item)(nil),              // 161: farm.v1.Item
+	(*Manifest)(nil),          // 162: farm.v1.Manifest
+	(*Attachments)(nil),       // 163: farm.v1.Attachments
+	(*Executable)(nil),        // 164: farm.v1.Executable
+	(*OfferParts)(nil),        // 165: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 166: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 167: farm.v1.PutParts
+	(*PartsKept)(nil),         // 168: farm.v1.PartsKept
+	(*GetParts)(nil),          // 169: farm.v1.GetParts
+	(*PartsFound)(nil),        // 170: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 171: farm.v1.ToWorker
+	(*Instruction)(nil),       // 172: farm.v1.Instruction
+	(*Welcome)(nil),           // 173: farm.v1.Welcome
+	(*Assign)(nil),            // 174: farm.v1.Assign
+	(*StepPlace)(nil),         // 175: farm.v1.StepPlace
+	(*Dependency)(nil),        // 176: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 177: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 178: farm.v1.TimerChange
+	(*Misfit)(nil),            // 179: farm.v1.Misfit
+	(*Load)(nil),              // 180: farm.v1.Load
+	(*Shared)(nil),            // 181: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 182: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 183: farm.v1.Stamp
+	(*Access)(nil),            // 184: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 185: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 186: farm.v1.Commit
+	(*ReadVariables)(nil),     // 187: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 188: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 189: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 190: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 191: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 192: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 193: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 194: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 195: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 196: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 197: farm.v1.TrustReply
+	(*Security)(nil),          // 198: farm.v1.Security
+	(*Token)(nil),             // 199: farm.v1.Token
+	(*CreateToken)(nil),       // 200: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 201: farm.v1.ListTokens
+	(*TokenList)(nil),         // 202: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 203: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 204: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 205: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 206: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 207: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 208: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 209: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 210: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 211: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 212: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 213: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 214: farm.v1.BackupData
+	(*OpenStep)(nil),          // 215: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 216: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 217: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 218: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 219: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 220: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 221: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 222: farm.v1.ListLoops
+	(*Step)(nil),              // 223: farm.v1.Step
+	(*LoopList)(nil),          // 224: farm.v1.LoopList
+	nil,                       // 225: farm.v1.Work.ArgsEntry
+	nil,                       // 226: farm.v1.Work.FilesEntry
+	nil,                       // 227: farm.v1.Submit.ResourcesEntry
+	nil,                       // 228: farm.v1.JobSpec.FilesEntry
+	nil,                       // 229: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 230: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 231: farm.v1.Overview.TasksEntry
+	nil,                       // 232: farm.v1.TaskWork.FilesEntry
+	nil,                       // 233: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 234: farm.v1.Resources.CountedEntry
+	nil,                       // 235: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	7,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -22633,10 +22717,10 @@ var file_farm_proto_depIdxs = []int32{
 	43,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
 	106, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	112, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	214, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	215, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	216, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	221, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	215, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	216, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	217, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	222, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	47,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	48,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	49,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -22647,8 +22731,8 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	55,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	56,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	186, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	185, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	187, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	186, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	57,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	60,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	64,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
@@ -22678,16 +22762,16 @@ var file_farm_proto_depIdxs = []int32{
 	74,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	75,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	16,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	199, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	200, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	202, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	204, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	203, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	205, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	208, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	209, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	210, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	211, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	200, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	201, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	203, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	205, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	204, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	206, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	209, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	210, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	211, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	212, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	128, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	129, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	9,   // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
@@ -22700,10 +22784,10 @@ var file_farm_proto_depIdxs = []int32{
 	88,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
 	90,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
 	113, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	222, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	223, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	223, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	224, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
 	107, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	187, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	188, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	108, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	109, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	110, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -22720,21 +22804,21 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
 	139, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	17,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	197, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	201, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	206, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	198, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	202, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	207, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	224, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	225, // 110: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	48,  // 111: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	225, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	226, // 112: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	85,  // 113: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	11,  // 114: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 115: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	10,  // 116: farm.v1.Submit.work:type_name -> farm.v1.Work
 	34,  // 117: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	226, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	162, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	227, // 118: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	163, // 119: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	18,  // 120: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	9,   // 121: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	13,  // 122: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -22752,13 +22836,13 @@ var file_farm_proto_depIdxs = []int32{
 	37,  // 134: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	37,  // 135: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	40,  // 136: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	161, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	160, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	162, // 137: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	161, // 138: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	59,  // 139: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	61,  // 140: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	227, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	162, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	228, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	228, // 141: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	163, // 142: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	229, // 143: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	62,  // 144: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	63,  // 145: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	63,  // 146: farm.v1.Here.mark:type_name -> farm.v1.FileID
@@ -22766,22 +22850,22 @@ var file_farm_proto_depIdxs = []int32{
 	125, // 148: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
 	81,  // 149: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	81,  // 150: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	161, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	161, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	162, // 151: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	162, // 152: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	144, // 153: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	77,  // 154: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	13,  // 155: farm.v1.Task.options:type_name -> farm.v1.Submit
-	161, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	229, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	162, // 156: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	230, // 157: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	11,  // 158: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	12,  // 159: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
 	80,  // 160: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
 	78,  // 161: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	153, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	154, // 162: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
 	78,  // 163: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	81,  // 164: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	81,  // 165: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	161, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	162, // 166: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	12,  // 167: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
 	80,  // 168: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
 	78,  // 169: farm.v1.InputError.error:type_name -> farm.v1.TaskError
@@ -22795,7 +22879,7 @@ var file_farm_proto_depIdxs = []int32{
 	76,  // 177: farm.v1.Activity.latest:type_name -> farm.v1.Task
 	76,  // 178: farm.v1.Activity.failed:type_name -> farm.v1.Task
 	91,  // 179: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	230, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	231, // 180: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	94,  // 181: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	95,  // 182: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	95,  // 183: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
@@ -22808,20 +22892,20 @@ var file_farm_proto_depIdxs = []int32{
 	95,  // 190: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	118, // 191: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
 	99,  // 192: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	153, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	154, // 193: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	10,  // 194: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	231, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	162, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	232, // 195: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	163, // 196: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	104, // 197: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	105, // 198: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	161, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	162, // 199: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	109, // 200: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	114, // 201: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	115, // 202: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	160, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	161, // 203: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	111, // 204: farm.v1.History.versions:type_name -> farm.v1.Version
 	76,  // 205: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	232, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	233, // 206: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
 	61,  // 207: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	70,  // 208: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
 	119, // 209: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
@@ -22831,155 +22915,157 @@ var file_farm_proto_depIdxs = []int32{
 	130, // 213: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	139, // 214: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	39,  // 215: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	197, // 216: farm.v1.Status.security:type_name -> farm.v1.Security
+	198, // 216: farm.v1.Status.security:type_name -> farm.v1.Security
 	126, // 217: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	123, // 218: farm.v1.Status.retention:type_name -> farm.v1.Retention
 	124, // 219: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
 	138, // 220: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	189, // 221: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	190, // 221: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	127, // 222: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	131, // 223: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	152, // 224: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	152, // 225: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	153, // 224: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	153, // 225: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
 	140, // 226: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
 	143, // 227: farm.v1.Event.output:type_name -> farm.v1.Output
 	144, // 228: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	76,  // 229: farm.v1.Event.task:type_name -> farm.v1.Task
-	151, // 230: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	158, // 231: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	157, // 232: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	157, // 233: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	152, // 230: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	159, // 231: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	158, // 232: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	158, // 233: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	143, // 234: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	144, // 235: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	150, // 236: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	146, // 237: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	148, // 238: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	161, // 239: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	9,   // 240: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	161, // 241: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	149, // 242: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	157, // 243: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	157, // 244: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	152, // 245: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	233, // 246: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 247: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	160, // 248: farm.v1.Complete.put:type_name -> farm.v1.Item
-	79,  // 249: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	13,  // 250: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	177, // 251: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	178, // 252: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	183, // 253: farm.v1.Complete.access:type_name -> farm.v1.Access
-	159, // 254: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	161, // 255: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	153, // 256: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	161, // 257: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	161, // 258: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	163, // 259: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	161, // 260: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	161, // 261: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	161, // 262: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	161, // 263: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	161, // 264: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	9,   // 265: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	9,   // 266: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	9,   // 267: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	171, // 268: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	172, // 269: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	173, // 270: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	157, // 271: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	157, // 272: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	157, // 273: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	157, // 274: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	147, // 275: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	172, // 276: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	61,  // 277: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	179, // 278: farm.v1.Assign.load:type_name -> farm.v1.Load
-	180, // 279: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	161, // 280: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	175, // 281: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	176, // 282: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	152, // 283: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	162, // 284: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	174, // 285: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	161, // 286: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	160, // 287: farm.v1.Load.items:type_name -> farm.v1.Item
-	181, // 288: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	157, // 289: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	182, // 290: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	160, // 291: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	182, // 292: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	184, // 293: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	48,  // 294: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	160, // 295: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	183, // 296: farm.v1.Commit.access:type_name -> farm.v1.Access
-	47,  // 297: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	182, // 298: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	182, // 299: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	188, // 300: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	107, // 301: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	9,   // 302: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	189, // 303: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	189, // 304: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	9,   // 305: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	198, // 306: farm.v1.Security.token:type_name -> farm.v1.Token
-	198, // 307: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	198, // 308: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	207, // 309: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	13,  // 310: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	4,   // 311: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	217, // 312: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	219, // 313: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	220, // 314: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	161, // 315: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	219, // 316: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	218, // 317: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	234, // 318: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	76,  // 319: farm.v1.Step.failed:type_name -> farm.v1.Task
-	222, // 320: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	222, // 321: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	5,   // 322: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	7,   // 323: farm.v1.Farm.One:input_type -> farm.v1.Call
-	141, // 324: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	212, // 325: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	145, // 326: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	154, // 327: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	156, // 328: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	164, // 329: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	166, // 330: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	168, // 331: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	132, // 332: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	168, // 333: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	134, // 334: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	136, // 335: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	190, // 336: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	191, // 337: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	193, // 338: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	192, // 339: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	195, // 340: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	6,   // 341: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	8,   // 342: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	142, // 343: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	213, // 344: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	170, // 345: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	155, // 346: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	156, // 347: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	165, // 348: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	167, // 349: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	169, // 350: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	133, // 351: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	169, // 352: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	135, // 353: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	137, // 354: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	130, // 355: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	194, // 356: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	194, // 357: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	194, // 358: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	196, // 359: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	341, // [341:360] is the sub-list for method output_type
-	322, // [322:341] is the sub-list for method input_type
-	322, // [322:322] is the sub-list for extension type_name
-	322, // [322:322] is the sub-list for extension extendee
-	0,   // [0:322] is the sub-list for field type_name
+	151, // 236: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	147, // 237: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	149, // 238: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	146, // 239: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	162, // 240: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	9,   // 241: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	162, // 242: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	150, // 243: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	158, // 244: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	158, // 245: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	153, // 246: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	234, // 247: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 248: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	161, // 249: farm.v1.Complete.put:type_name -> farm.v1.Item
+	79,  // 250: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	13,  // 251: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	178, // 252: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	179, // 253: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	184, // 254: farm.v1.Complete.access:type_name -> farm.v1.Access
+	160, // 255: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	162, // 256: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	154, // 257: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	162, // 258: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	162, // 259: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	164, // 260: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	162, // 261: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	162, // 262: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	162, // 263: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	162, // 264: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	162, // 265: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	9,   // 266: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	9,   // 267: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	9,   // 268: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	172, // 269: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	173, // 270: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	174, // 271: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	158, // 272: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	158, // 273: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	158, // 274: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	158, // 275: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	148, // 276: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	173, // 277: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	146, // 278: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	61,  // 279: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	180, // 280: farm.v1.Assign.load:type_name -> farm.v1.Load
+	181, // 281: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	162, // 282: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	176, // 283: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	177, // 284: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	153, // 285: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	163, // 286: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	175, // 287: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	162, // 288: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	161, // 289: farm.v1.Load.items:type_name -> farm.v1.Item
+	182, // 290: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	158, // 291: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	183, // 292: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	161, // 293: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	183, // 294: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	185, // 295: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	48,  // 296: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	161, // 297: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	184, // 298: farm.v1.Commit.access:type_name -> farm.v1.Access
+	47,  // 299: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	183, // 300: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	183, // 301: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	189, // 302: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	107, // 303: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	9,   // 304: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	190, // 305: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	190, // 306: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	9,   // 307: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	199, // 308: farm.v1.Security.token:type_name -> farm.v1.Token
+	199, // 309: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	199, // 310: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	208, // 311: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	13,  // 312: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	4,   // 313: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	218, // 314: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	220, // 315: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	221, // 316: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	162, // 317: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	220, // 318: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	219, // 319: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	235, // 320: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	76,  // 321: farm.v1.Step.failed:type_name -> farm.v1.Task
+	223, // 322: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	223, // 323: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	5,   // 324: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	7,   // 325: farm.v1.Farm.One:input_type -> farm.v1.Call
+	141, // 326: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	213, // 327: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	145, // 328: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	155, // 329: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	157, // 330: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	165, // 331: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	167, // 332: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	169, // 333: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	132, // 334: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	169, // 335: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	134, // 336: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	136, // 337: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	191, // 338: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	192, // 339: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	194, // 340: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	193, // 341: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	196, // 342: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	6,   // 343: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	8,   // 344: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	142, // 345: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	214, // 346: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	171, // 347: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	156, // 348: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	157, // 349: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	166, // 350: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	168, // 351: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	170, // 352: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	133, // 353: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	170, // 354: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	135, // 355: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	137, // 356: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	130, // 357: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	195, // 358: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	195, // 359: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	195, // 360: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	197, // 361: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	343, // [343:362] is the sub-list for method output_type
+	324, // [324:343] is the sub-list for method input_type
+	324, // [324:324] is the sub-list for extension type_name
+	324, // [324:324] is the sub-list for extension extendee
+	0,   // [0:324] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -23107,7 +23193,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[166].OneofWrappers = []any{
+	file_farm_proto_msgTypes[167].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -23119,15 +23205,16 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 		(*Instruction_EndRead)(nil),
+		(*Instruction_DroppedDraft)(nil),
 	}
-	file_farm_proto_msgTypes[185].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[186].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   230,
+			NumMessages:   231,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -33,6 +33,7 @@ var needed = map[string][]string{
 		"scheduler.ReceiveFiles", "scheduler.FreeFiles", "scheduler.State.FilesCanGiveWay", "scheduler.State.LoopsBySpace",
 		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
 	},
+	"package leases answers a worker that asks about its idle drafts": {"scheduler.DraftHolder"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -74,6 +74,16 @@ func (s *State) DraftOf(t *TaskRecord) (d Draft) {
 	return d
 }
 
+// DraftHolder returns the worker whose draft of a namespace belongs to a stretch. It returns "" if that
+// stretch is not open.
+func DraftHolder(s *State, namespace string, stretch uint64) string {
+	x := s.steps.members[namespace]
+	if x == nil || x.stretch.number != stretch {
+		return ""
+	}
+	return s.namespaces.getOrEmpty(namespace).Worker
+}
+
 // StretchInfo describes the stores of a loop.
 type StretchInfo struct {
 	StoreEvery   int64  // as in OpenStep

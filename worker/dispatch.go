@@ -3,7 +3,6 @@ package worker
 import (
 	"hash/maphash"
 	"maps"
-	"time"
 
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
@@ -22,7 +21,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if c := e.chooseChild(a); c != nil {
 		return c
 	}
-	e.retireAbandoned(time.Now())
+	e.retireAbandoned()
 	e.retireIdleIfFull()
 	e.startSpares()
 	if e.startErr != nil && len(e.children)+e.starting == 0 && a.Assign.MayBlameWorker && !e.Closing() {

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"slices"
-	"time"
 
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
@@ -96,15 +95,15 @@ func (c *child) passOnEncoded(changes attempts.ItemDelta) {
 }
 
 // isAbandoned reports whether an idle child keeps changes that no task will ask for.
-func (c *child) isAbandoned(now time.Time) bool {
+func (c *child) isAbandoned() bool {
 	isIdleKeeper := c.keeps && !c.busy
-	return isIdleKeeper && (c.namespace == nil || !c.namespace.IsKeptBy(c, now))
+	return isIdleKeeper && (c.namespace == nil || !c.namespace.IsKeptBy(c))
 }
 
 // retireAbandoned ends the keepers of dropped drafts. The caller must hold the lock.
-func (e *cellExecutor) retireAbandoned(now time.Time) {
+func (e *cellExecutor) retireAbandoned() {
 	for _, c := range slices.Clone(e.children) {
-		if c.isAbandoned(now) {
+		if c.isAbandoned() {
 			e.retire(c)
 			e.startSpares()
 		}

@@ -57,7 +57,7 @@ func (e *cellExecutor) Tick(now time.Time) {
 			c.Sample()
 		}
 	}
-	e.retireAbandoned(now)
+	e.retireAbandoned()
 	e.retireVacated()
 	e.returnCacheMemory()
 	e.Agent.Unlock()

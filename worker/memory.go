@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"time"
 
 	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/agent/attempts"
@@ -269,7 +268,7 @@ func (e *cellExecutor) limitIdleMemory() {
 			return
 		}
 		largest.recordLossForMemory()
-		if largest.keeps && !largest.isAbandoned(time.Now()) {
+		if largest.keeps && !largest.isAbandoned() {
 			largest.namespace.LoseDraft(runner.KeeperEvicted)
 		}
 		e.retire(largest)

@@ -65,7 +65,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 		report.Process, report.Kept = c, c.keeps
 		e.report(c, a, report, res)
 	}
-	if c.keeps && c.isAbandoned(time.Now()) {
+	if c.keeps && c.isAbandoned() {
 		e.retire(c)
 	}
 	c.attempt = runner.Attempt{} // an idle child keeps no output

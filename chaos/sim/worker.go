@@ -223,7 +223,7 @@ func (k *worker) send() {
 
 func (k *worker) beat() {
 	if k.ready {
-		k.link.sendToNode(&api.FromWorker{})
+		k.link.sendToNode(&api.FromWorker{IdleDrafts: k.tracker.TakeIdleDrafts(k.now())})
 	}
 	k.checkStopped()
 	k.after(beatTime, k.beat)

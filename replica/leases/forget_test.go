@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -13,11 +14,15 @@ import (
 type forgetLink struct {
 	link
 	forgotten []string
+	dropped   []string // drafts
 }
 
 func (l *forgetLink) Push(i *api.Instruction) {
 	if name := i.GetForget(); name != "" {
 		l.forgotten = append(l.forgotten, name)
+	}
+	if d := i.GetDroppedDraft(); d != nil {
+		l.dropped = append(l.dropped, fmt.Sprint(d.Namespace, " ", d.Stretch))
 	}
 }
 
@@ -77,4 +82,28 @@ func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
 	pass(formerCopyTime)
 	l.wantList("the holder forgets", links["a"].forgotten)
 	l.wantList("the former holder forgets", links["b"].forgotten, "n")
+}
+
+func TestOnlyTheHolderOfAnOpenStretchKeepsAnIdleDraft(t *testing.T) {
+	l := newLeader(t)
+	l.step(&scheduler.RaiseLevel{Level: 10})
+	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1, Has: []string{"level:10", "level:9"}})
+	l.step(&scheduler.OpenStep{ID: "l", Group: []string{"n"}, Rounds: 9, StoreEvery: int64(time.Hour), Task: &scheduler.Submit{Kind: scheduler.Run}})
+	first := l.s.Head("n")
+	l.step(&scheduler.Complete{Task: first.ID, Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: first.Epoch, Status: scheduler.Success})
+	l.step(&scheduler.WorkerUp{Worker: "other", Incarnation: 1, Slots: 1})
+	open := l.s.DraftOf(l.s.Head("n")).Stretch
+	idle := []*api.DraftName{{Namespace: "n", Stretch: open}, {Namespace: "n", Stretch: 0}, {Namespace: "gone", Stretch: open}}
+	links := map[string]*forgetLink{"holder": {}, "other": {}}
+	for worker, k := range links {
+		x, err := l.r.Open(l.s, &api.Hello{Worker: worker, Incarnation: 1}, k, l.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.RecordMessage(&api.FromWorker{IdleDrafts: idle}, l.now)
+	}
+	l.r.Review(l.s, l.now, 0)
+	l.r.Review(l.s, l.now, 0) // a question gets one answer
+	l.wantList("the holder drops", links["holder"].dropped, "n 0", fmt.Sprint("gone ", open))
+	l.wantList("the other worker drops", links["other"].dropped, fmt.Sprint("n ", open), "n 0", fmt.Sprint("gone ", open))
 }

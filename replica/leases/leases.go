@@ -295,6 +295,7 @@ type Session struct {
 	knownJobs      map[string]bool   // jobs whose description the worker has
 	groups         sentGroups
 	loopArgs       loopArgs
+	idleDrafts     []*api.DraftName  // the worker's question, until Review has answered it
 	assigned       map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began          map[string]uint32 // attempts in assigned that the worker has begun
 	lastMessage    time.Time         // time of the worker's last message
@@ -342,6 +343,9 @@ func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 		delete(x.versions, ns)
 	}
 	x.forgetFormerCopies(now)
+	if m.IdleDrafts != nil {
+		x.idleDrafts = m.IdleDrafts
+	}
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
 		x.isolation = m.Isolation
 	}

@@ -99,6 +99,7 @@ func (r *Roster) Review(s *scheduler.State, now time.Time, logTime int64) []sche
 			case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
 				v.connected(w, x)
 				v.stateOffer(w, x)
+				x.answerIdleDrafts(s)
 			case w.Silent():
 				v.stillSilent(w, x)
 			}

@@ -219,6 +219,9 @@ func (g *Agent) tick(now time.Time) {
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.returnPooled(now)
+	if idle := g.tracker.TakeIdleDrafts(now); idle != nil {
+		g.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
+	}
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	g.Dispatch()
 	g.mu.Unlock()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/outcome"
@@ -52,7 +51,7 @@ func (x *execution) takeKeeper() *process {
 // planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
 func (x *execution) planKeeping() {
 	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
-		x.dropIdle(func(p *process) bool { return p.isAbandoned(x.attempt.Started) })
+		x.dropIdle((*process).isAbandoned)
 		return
 	}
 	x.method.mayKeep = !x.method.encodes && x.mayKeepIn(x.process)
@@ -78,8 +77,8 @@ func (x *execution) mayKeepIn(p *process) bool {
 
 // isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
 // that no task will ask for. The caller must hold the lock.
-func (p *process) isAbandoned(now time.Time) bool {
-	return p.draft.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p, now))
+func (p *process) isAbandoned() bool {
+	return p.draft.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p))
 }
 
 // joinDraft ties a process to the draft of its ended attempt. It reports whether the process can stay,
@@ -94,7 +93,7 @@ func (x *execution) joinDraft(p *process, applied bool) bool {
 
 // loseDraft records why a waiting process ends, if it keeps a draft. The caller must hold the lock.
 func (p *process) loseDraft(cause string) {
-	if p.keeps && !p.isAbandoned(time.Now()) {
+	if p.keeps && !p.isAbandoned() {
 		p.receiver.namespace.LoseDraft(cause)
 	}
 }

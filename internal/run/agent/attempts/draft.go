@@ -19,11 +19,6 @@ import (
 // voids the report of the fifth task. If the leader had accepted that report, the next task names
 // five predecessors, and runs. Otherwise it names four, and the worker reports the draft as lost.
 
-// draftTime is the time after which a draft without attempts counts as abandoned. The leader does
-// not tell a worker that it has dropped a stretch, but a draft also waits for the slowest member of
-// its group.
-const draftTime = time.Hour
-
 // Process identifies a process of an executor. The tracker only compares it.
 type Process any
 
@@ -87,17 +82,14 @@ func (a *Attempt) MayKeep() bool {
 }
 
 // IsKeptBy reports whether a later task can still need the changes that a process keeps.
-func (ns *CachedNamespace) IsKeptBy(p Process, now time.Time) bool {
-	return ns.hasOpenDraft(now) && ns.draft.keeper == p
+func (ns *CachedNamespace) IsKeptBy(p Process) bool {
+	return ns.hasOpenDraft() && ns.draft.keeper == p
 }
 
 // hasOpenDraft reports whether the stretch of a loop would be lost with the namespace.
-func (ns *CachedNamespace) hasOpenDraft(now time.Time) bool {
+func (ns *CachedNamespace) hasOpenDraft() bool {
 	d := ns.draft
-	if d == nil || d.stored || d.lost != "" {
-		return false
-	}
-	return ns.inUse() || now.Sub(d.used) < draftTime
+	return d != nil && !d.stored && d.lost == ""
 }
 
 // LoseDraft records why the draft of a namespace cannot continue, if there is a draft. An executor

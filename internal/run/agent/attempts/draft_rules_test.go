@@ -306,23 +306,14 @@ func TestAttemptThatIsStoppedDuringAnEncodingGoesBack(t *testing.T) {
 // An executor ends the processes that keep no draft.
 func TestKeeperIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
 	s := newKeptDraft()
-	ns, begin := s.namespaces["n"], time.Time{}
-	wantNeeded := func(when string, p Process, now time.Time, want bool) {
-		t.Helper()
-		if got := ns.IsKeptBy(p, now); got != want {
-			t.Errorf("%s, %v is needed: %t, want %t", when, p, got, want)
-		}
+	ns := s.namespaces["n"]
+	if !ns.IsKeptBy("keeper") || ns.IsKeptBy("another process") {
+		t.Errorf("the draft is %+v", ns.draft)
 	}
-	wantNeeded("at first", "keeper", begin, true)
-	wantNeeded("at first", "another process", begin, false)
-	wantNeeded("without tasks", "keeper", begin.Add(draftTime), false)
-	a := s.start()
-	wantNeeded("during a long task", "keeper", begin.Add(draftTime), true)
-	r := successOf(a)
-	r.Process, r.Kept = "keeper", true
-	s.Finish(a, r, begin.Add(draftTime))
-	s.settle(a, 2)
-	wantNeeded("after a long task", "keeper", begin.Add(draftTime), true)
+	ns.LoseDraft("killed")
+	if ns.IsKeptBy("keeper") {
+		t.Error("a lost draft needs its keeper")
+	}
 }
 
 func TestEndedDraftIsEvictedLikeAnyNamespace(t *testing.T) {

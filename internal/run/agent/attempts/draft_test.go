@@ -129,16 +129,37 @@ func TestDraftWaitsForItsSlot(t *testing.T) {
 	s.out.expect(t, "return t1.1")
 }
 
-func TestDraftIsEvictedLastUntilItIsAbandoned(t *testing.T) {
-	for age, want := range map[time.Duration]string{draftTime - 1: "forgot other", draftTime: "forgot n"} {
-		s := newStretchTest()
-		s.run(ItemDelta{})
-		s.Handle(assign(&api.Assign{Task: "x", Namespace: "other", Load: &api.Load{Version: 1}}), time.Time{}.Add(age))
-		s.ReturnWaiting(time.Time{})
-		s.out.outbox = nil
-		s.Evict(s.MemoryBytes - 1)
-		s.out.expect(t, want)
+func TestWorkerAsksAboutIdleDrafts(t *testing.T) {
+	s, now := newKeptDraft(), time.Time{}
+	ns := s.namespaces["n"]
+	var asked []*api.DraftName
+	for _, wait := range []time.Duration{idleDraftTime, 1000 * time.Hour} {
+		now = now.Add(wait)
+		asked = s.TakeIdleDrafts(now)
+		if len(asked) != 1 || asked[0].Namespace != "n" || asked[0].Stretch != 7 || !ns.IsKeptBy("keeper") {
+			t.Fatalf("after %v, the worker asks about %v, and has the draft %+v", wait, asked, ns.draft)
+		}
+		if again := s.TakeIdleDrafts(now.Add(time.Second)); again != nil {
+			t.Errorf("a second later, the worker asks about %v", again)
+		}
 	}
+	s.out.outbox = nil
+	s.Handle(droppedDraft(6), now)
+	s.out.expect(t)
+	s.Handle(droppedDraft(7), now)
+	s.out.expect(t, "forgot n")
+}
+
+func droppedDraft(stretch uint64) *api.Instruction {
+	return &api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: &api.DraftName{Namespace: "n", Stretch: stretch}}}
+}
+
+func TestLateAnswerLeavesAStoredDraft(t *testing.T) {
+	s := newDraft()
+	s.settle(s.reportStore(), 3)
+	s.Handle(droppedDraft(7), time.Time{})
+	s.assignOrdinary(1, nil)
+	s.wantRun(t, "drafted", 2)
 }
 
 func TestEvictedDraftNamesTheMemory(t *testing.T) {

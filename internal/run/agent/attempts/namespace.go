@@ -352,7 +352,7 @@ func (t *Tracker) evict(limit int64, drafts bool) {
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
-		if ns.inUse() || ns.hasOpenDraft(t.now) != drafts {
+		if ns.inUse() || ns.hasOpenDraft() != drafts {
 			continue
 		}
 		if drafts {

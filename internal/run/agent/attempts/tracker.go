@@ -54,7 +54,8 @@ type Tracker struct {
 	lastCall    uint64            // number of the newest one
 	reads       reads
 
-	evictedStretch uint64 // of the last draft that Evict has removed
+	evictedStretch uint64    // of the last draft that Evict has removed
+	askedAt        time.Time // see TakeIdleDrafts
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -135,6 +136,8 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 		t.repeatReport(t.attempts[keyOf(do.Missing)])
 	case *api.Instruction_Checkpoint:
 		t.answerCall(do.Checkpoint)
+	case *api.Instruction_DroppedDraft:
+		t.dropDraft(do.DroppedDraft)
 	case *api.Instruction_Forget:
 		if ns := t.namespaces[do.Forget]; ns != nil {
 			t.discardAttempts(ns)

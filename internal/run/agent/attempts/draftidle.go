@@ -1,0 +1,47 @@
+package attempts
+
+import (
+	"time"
+
+	"farm/api"
+)
+
+// A draft never expires, because it may wait for days for the slowest member of its group. The
+// leader tells the holder when it drops a stretch, but that instruction is lost if the stream breaks.
+// So the worker asks about each draft that has had no task for a while.
+
+const (
+	// idleDraftTime is the time without a task after which the worker asks about a draft, and the
+	// time between two questions.
+	idleDraftTime = 30 * time.Second
+	// maxIdleDrafts limits the drafts in one question.
+	maxIdleDrafts = 1000
+)
+
+// TakeIdleDrafts returns the drafts about which the worker must now ask the leader.
+func (t *Tracker) TakeIdleDrafts(now time.Time) (names []*api.DraftName) {
+	if now.Sub(t.askedAt) < idleDraftTime {
+		return nil
+	}
+	t.askedAt = now
+	for e := t.recent.Back(); e != nil && len(names) < maxIdleDrafts; e = e.Prev() {
+		ns := e.Value.(*CachedNamespace)
+		if ns.hasIdleDraft() && now.Sub(ns.draft.used) >= idleDraftTime {
+			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.draft.stretch})
+		}
+	}
+	for _, name := range names { // the next question begins with the others
+		t.recent.MoveToFront(t.namespaces[name.Namespace].recent)
+	}
+	return names
+}
+
+func (ns *CachedNamespace) hasIdleDraft() bool { return ns.hasOpenDraft() && !ns.inUse() }
+
+// dropDraft follows the leader's answer. The stretch may have been stored since the question.
+func (t *Tracker) dropDraft(name *api.DraftName) {
+	ns := t.namespaces[name.GetNamespace()]
+	if ns != nil && ns.hasIdleDraft() && ns.draft.stretch == name.GetStretch() {
+		t.forget(ns)
+	}
+}
