@@ -168,8 +168,13 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		cancel()
 		resp.allocated = gauge.End()
 		resp.held = gauge.Held()
+		hasLoadedDraft := resp.keeps && len(req.delta.Put) > 0
+		tidies := hasLoadedDraft || req.kind == encodeDraft
 		if err := c.respond(resp); err != nil {
 			return exitOrphan
+		}
+		if tidies {
+			gauge.Tidy()
 		}
 	}
 }

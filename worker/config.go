@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 	"time"
 
 	"farm/internal/base/sys/budget"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/resources/offer"
+	"farm/internal/run/agent/attempts"
 	"farm/namespace"
 )
 
@@ -32,10 +34,12 @@ const (
 // items in the worker, and its items and values in a child, and garbage can double all three.
 const memoryPerCachedByte = 6
 
-// These numbers divide the memory limit of the Go runtime to give the greatest defaults of Limits.CacheBytes and Limits.UnsettledBytes.
+// These numbers divide the memory limit of the Go runtime to give the greatest defaults of Limits.CacheBytes and Limits.UnsettledBytes,
+// and the memory for drafts in the worker's own process.
 const (
 	cachePart     = 4
 	unsettledPart = 4
+	draftsPart    = 2
 )
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
@@ -122,7 +126,8 @@ type Setup struct {
 	// Messages reports whether all workers of the cluster understand farm.Send. nil means false.
 	Messages func() bool
 	// MaxChildren is the maximum number of child processes. Each one uses 20 to 30 MB. The
-	// default is 4 per slot, and at least 16. If it is lower than Slots, Slots applies.
+	// default is 4 per slot, and at least 16. If it is lower than Slots, Slots applies. The large
+	// drafts of loops can have further processes.
 	MaxChildren int
 	// Command is the command that starts a child, with an absolute path. Default: this
 	// executable. Its main function must call Child first, and it must be the same build as
@@ -138,6 +143,23 @@ var ErrConfig = errors.New("worker: invalid configuration")
 
 func (c Setup) offer() offer.Offer {
 	return offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
+}
+
+// draftLimits returns the memory for drafts. A worker that offers none plans with that of its machine.
+func (c Setup) draftLimits() attempts.DraftLimits {
+	l := attempts.DraftLimits{Offered: c.Memory, Own: budget.PartOfMemory(draftsPart)}
+	if l.Offered == 0 {
+		l.Offered = offer.Detect().Memory
+	}
+	switch source := offer.Enforced().MemorySource; {
+	case os.Getenv("GOMEMLIMIT") != "":
+		l.OwnSetting = "its GOMEMLIMIT"
+	case source == offer.OwnSource:
+		l.OwnSetting = "its " + source
+	default:
+		l.OwnSetting = "the memory of that process (" + source + ")"
+	}
+	return l
 }
 
 func (c Setup) withDefaults() (Setup, error) {

@@ -44,7 +44,7 @@ func (c *child) newDraftRequest() *request {
 		req.mayKeep = c.keeps
 		return req
 	}
-	isOutgrown := subprocess.Outgrows(c.held, e.maxSupplement(a.Namespace.ItemBytes))
+	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
 	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
 	if !suits || !e.mayKeep(c, a) {
 		return &request{kind: encodeDraft, namespace: a.Namespace.Name, mayRenumber: a.Assign.MayRenumber}
@@ -55,22 +55,55 @@ func (c *child) newDraftRequest() *request {
 }
 
 // mayKeep reports whether a child can keep the changes of an attempt. A small namespace encodes
-// fast, and is not worth a child of its own. The keepers leave a child for each slot, and fit into
-// the memory, because the end of a keeper costs all rounds since the last store.
+// fast, and is not worth a child of its own. The keepers leave a child for each slot.
 func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	if !a.MayKeep() || loadsFast(a.Namespace) {
 		return false
 	}
 	isCell := a.Work.Set == nil && !a.Assign.Fold && len(a.Assign.Receivers) == 0
-	keepers, supplements := 1, c.supplement
-	for _, other := range e.children {
-		if other.keeps && other != c {
-			keepers++
-			supplements += other.supplement
+	return isCell && (c.keeps || e.hasPlaceForKeeper(a.Namespace))
+}
+
+// hasPlaceForKeeper reports whether a further child can keep the draft of a namespace. The tracker
+// counts only variables, so the further places for large drafts also need the memory of their children.
+func (e *cellExecutor) hasPlaceForKeeper(next *attempts.CachedNamespace) bool {
+	const childBytes = 12 << 20 // that a child shares with no other one
+	var keepers, large int
+	var bytes int64
+	count := func(ns *attempts.CachedNamespace, held int64) {
+		keepers++
+		if ns.IsLargeDraft() {
+			large++
+			bytes += max(held, 2*ns.ItemBytes) + childBytes
 		}
 	}
-	hasPlace := keepers <= e.cfg.MaxChildren-e.cfg.Slots
-	return isCell && hasPlace && supplements <= subprocess.KeepingMemory(e.cfg.Memory, e.cfg.Slots, a.Grant.Memory)
+	count(next, 0)
+	for _, c := range e.children {
+		if c.keeps {
+			count(c.namespace, c.held)
+		}
+	}
+	places := e.cfg.MaxChildren - e.cfg.Slots
+	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
+		places += min(large, e.largePlaces)
+	}
+	return keepers <= places
+}
+
+// servesStretches reports whether a child keeps a draft, or will keep the next one of its namespace.
+// Only the tracker ends such a child for its memory. The caller must hold the lock.
+func (c *child) servesStretches() bool { return c.keeps || c.namespace.AwaitsDraft() }
+
+// maxChildren returns the size of the pool, with the further places that large drafts use. The caller
+// must hold the lock.
+func (e *cellExecutor) maxChildren() int {
+	large := 0
+	for _, c := range e.children {
+		if c.servesStretches() && c.namespace.IsLargeDraft() {
+			large++
+		}
+	}
+	return e.cfg.MaxChildren + min(large, e.largePlaces)
 }
 
 // recordKeeping records whether a child keeps unencoded changes. The caller must hold the lock.
@@ -146,5 +179,6 @@ func (e *liveEngine) encodeDraft(ctx context.Context, req *request) *response {
 	if req.mayPatch {
 		resp.usePatches(e.namespace.Patches())
 	}
+	clear(e.namespace.Patches()) // they can be as large as the variables, and would stay until the next cell
 	return resp
 }

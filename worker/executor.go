@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/runner"
 )
@@ -12,7 +13,8 @@ import (
 // cellExecutor is the agent's executor for cells. It runs them in a pool of child processes.
 type cellExecutor struct {
 	*runner.Base
-	cfg Setup
+	cfg         Setup
+	largePlaces int // further places in children, see maxChildren
 
 	startTokens chan struct{} // contains a token for each child process to start
 	childLoops  sync.WaitGroup
@@ -30,7 +32,9 @@ type cellExecutor struct {
 }
 
 func newCellExecutor(shared runner.Shared, cfg Setup) *cellExecutor {
-	return &cellExecutor{Base: runner.New(kinds.Cell, shared), cfg: cfg, startTokens: make(chan struct{}, cfg.MaxChildren)}
+	e := &cellExecutor{Base: runner.New(kinds.Cell, shared), cfg: cfg, startTokens: make(chan struct{}, cfg.MaxChildren)}
+	e.largePlaces = openfiles.Current().Receivers()
+	return e
 }
 
 // Capabilities implements agent.Executor. Cells need none.
@@ -59,6 +63,7 @@ func (e *cellExecutor) Tick(now time.Time) {
 	}
 	e.retireAbandoned()
 	e.retireVacated()
+	e.retireSurplus()
 	e.returnCacheMemory()
 	e.Agent.Unlock()
 	e.Base.Tick(now)

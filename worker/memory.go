@@ -15,7 +15,6 @@ import (
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/internal/work/slow"
-	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -242,7 +241,25 @@ func (c *child) recordLossForMemory() {
 
 // retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
 func (e *cellExecutor) retireIdleIfFull() {
-	if i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps }); i >= 0 && len(e.children) >= e.cfg.MaxChildren {
+	if len(e.children) >= e.maxChildren() {
+		e.retireIdle()
+	}
+}
+
+// retireSurplus ends a child whose further place has ended with its draft. The caller must hold the lock.
+func (e *cellExecutor) retireSurplus() {
+	if len(e.children) > e.maxChildren() {
+		e.retireIdle()
+	}
+}
+
+// retireIdle ends an idle child that keeps no draft, if there is one.
+func (e *cellExecutor) retireIdle() {
+	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStretches() })
+	if i < 0 {
+		i = slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps })
+	}
+	if i >= 0 {
 		e.retire(e.children[i])
 	}
 }
@@ -268,15 +285,11 @@ func (e *cellExecutor) limitIdleMemory() {
 			return
 		}
 		largest.recordLossForMemory()
-		if largest.keeps && !largest.isAbandoned() {
-			largest.namespace.LoseDraft(runner.KeeperEvicted)
-		}
 		e.retire(largest)
 	}
 }
 
-// largestIdle returns the largest idle child or nil, and the size of all idle children. It returns
-// the keeper of a draft only if no other child has a size.
+// largestIdle returns the size of all idle children, and the largest one that serves no stretches, or nil.
 func (e *cellExecutor) largestIdle(size func(*child) int64) (largest *child, sum int64) {
 	var most int64
 	for _, c := range e.children {
@@ -285,11 +298,7 @@ func (e *cellExecutor) largestIdle(size func(*child) int64) (largest *child, sum
 		}
 		n := size(c)
 		sum += n
-		isBetter := n > most
-		if largest != nil && largest.keeps != c.keeps {
-			isBetter = largest.keeps && n > 0
-		}
-		if isBetter {
+		if n > most && !c.servesStretches() {
 			largest, most = c, n
 		}
 	}

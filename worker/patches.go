@@ -10,6 +10,7 @@ import (
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // A child sends a patch in place of a large item that it has changed in part. The worker applies the patch to its
@@ -52,6 +53,21 @@ func (resp *response) usePatches(patches map[string]changes.Patch) {
 			resp.patches = putItem(resp.patches, key, itemPatch{baseBytes, edits})
 		}
 	}
+}
+
+// fetchBases fetches the items that a response patches, if the worker has shed them during a stretch.
+func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) error {
+	var bases map[string]*attempts.LargeItem
+	for key := range resp.patches {
+		if base := cr.bases[key]; base != nil && base.Chunks() == nil {
+			bases = putItem(bases, key, base)
+		}
+	}
+	if bases == nil {
+		return nil
+	}
+	interrupted := func() bool { return p.link.End() != subprocess.NotInterrupted }
+	return e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, bases, interrupted)
 }
 
 // applyPatches sets the patched items of a response. If a patch is invalid, the response gets a failure.

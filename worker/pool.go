@@ -7,8 +7,11 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/chunk/transfer"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox/confine"
+	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
@@ -57,7 +60,7 @@ func (e *cellExecutor) startSpares() {
 	if e.stats.Started == 0 {
 		wanted = 1 // the first child is ready sooner if it need not share the processors
 	}
-	for unused < wanted && len(e.children)+e.starting < e.cfg.MaxChildren {
+	for unused < wanted && len(e.children)+e.starting < e.maxChildren() {
 		unused++
 		e.starting++
 		e.startTokens <- struct{}{}
@@ -227,13 +230,23 @@ func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
 		return e.runShared(p, cr, exchange)
 	}
 	res := e.supplyValues(p, cr, exchange)
-	if succeededInChild(res) {
-		if err := e.applyPatches(p, res.response, cr.bases); err != nil {
-			e.Budget.Release(res.response.reservedBytes)
-			return p.lackMemory(err, true)
-		}
+	if !succeededInChild(res) {
+		return res
 	}
-	return res
+	err := e.fetchBases(p, cr, res.response)
+	if err == nil {
+		err = e.applyPatches(p, res.response, cr.bases)
+	}
+	if err == nil {
+		return res
+	}
+	e.Budget.Release(res.response.reservedBytes)
+	if headroom.IsRefusal(err) {
+		return p.lackMemory(err, true)
+	}
+	failed := &response{failure: outcome.FailureOf(outcome.Internal, err, transfer.IsLost(err))}
+	failed.retireChild = true // it has changes that no report will have
+	return result{response: failed, interruption: p.link.End()}
 }
 
 // retire removes a child from the pool. The goroutine of serveChild then ends the process.

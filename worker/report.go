@@ -62,7 +62,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	case hasNotRun && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running:
 		a.Unstart()
 	default:
-		report.Process, report.Kept = c, c.keeps
+		report.Process, report.Kept, report.Held = c, c.keeps, c.held
 		e.report(c, a, report, res)
 	}
 	if c.keeps && c.isAbandoned() {

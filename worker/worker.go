@@ -49,6 +49,7 @@ func New(cfg Setup) (*Worker, error) {
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()
+	c.Drafts = cfg.draftLimits()
 	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
 		c.Has = kinds.WithLevel(c.Has, feature.Services.Level())

@@ -73,7 +73,11 @@ func (k *worker) runInStretchedLoop(x *execution, report *attempts.Report) {
 		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/150%2]
 		return
 	case luck%60 == 1: // the worker runs out of memory, and drops its drafts
-		k.after(k.w.plan.Task/4, func() { k.tracker.Evict(0) })
+		k.after(k.w.plan.Task/4, func() {
+			k.tracker.Limits.Own = 1
+			k.tracker.Evict(0)
+			k.tracker.Limits.Own = 0
+		})
 	}
 	total, _ := strconv.Atoi(items[totalKey])
 	total += x.work.n

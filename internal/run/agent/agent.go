@@ -60,6 +60,7 @@ type Config struct {
 	Chunks     ChunkStore
 	ItemBytes  uint64 // greatest size of one large value of a namespace
 	CacheBytes int64  // memory for namespaces; if it is full, unused ones are removed
+	Drafts     attempts.DraftLimits
 }
 
 // Agent receives attempts from the leader and passes them to its executors. Create it with New.
@@ -84,6 +85,7 @@ type Agent struct {
 	blocked   bool     // an attempt waits for resources, although a slot is free
 	use       *api.Use // as the leader knows it; nil before the first change
 	uses      map[kinds.Name]kindUse
+	booked    map[kinds.Name]attempts.BookedUse
 	running   int  // slots with an attempt
 	pooled    int  // the part that belongs to deployments, see pools.go
 	withheld  int  // slots that executors occupy without an attempt
@@ -113,7 +115,9 @@ func New(cfg Config) *Agent {
 	}
 	g.tracker = attempts.New(g.outbox, cfg.Slots)
 	g.bookings = newBookings(cfg.Offers, cfg.Slots)
+	g.tracker.Limits = cfg.Drafts
 	g.tracker.NoChunks = cfg.Chunks == nil
+	g.booked = map[kinds.Name]attempts.BookedUse{}
 	g.absence.since = time.Now()
 	g.ticker.sooner = make(chan struct{}, 1)
 	return g

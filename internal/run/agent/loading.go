@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
@@ -78,6 +79,9 @@ func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[s
 		if headroom.IsRefusal(err) {
 			err = l.alone(ctx, err)
 		}
+		if a.InStretch() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
+			continue
+		}
 		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
 			return err
 		}
@@ -125,6 +129,23 @@ func (l load) alone(ctx context.Context, refusal error) error {
 	}
 	g.SetLacksMemory(l.attempt, false)
 	return err
+}
+
+// awaitRoom follows the refusal of an attempt in a stretch, which cannot start again without a loss.
+// It empties the cache, and reports whether another try can succeed.
+func (l load) awaitRoom(ctx context.Context, refusal error, delay *time.Duration) bool {
+	g := l.agent
+	g.mu.Lock()
+	before := g.tracker.MemoryBytes
+	g.tracker.MakeRoom(0)
+	hasFreed := g.tracker.MemoryBytes < before
+	g.mu.Unlock()
+	mayFit := hasFreed || g.IsCrowded(l.attempt.Namespace, refusal)
+	if !mayFit || l.stop() || !WaitAndDouble(ctx, delay) {
+		return false
+	}
+	g.SetLacksMemory(l.attempt, false)
+	return true
 }
 
 // fetch gives all items their chunks, or none.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 )
 
@@ -30,6 +31,18 @@ func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
 	if noticeable(int64(g.use.GetMillicpus()), int64(millicpus), noticeableMillicpus) || noticeable(g.use.GetMemory(), memory, noticeableMemory) {
 		g.use = &api.Use{Millicpus: millicpus, Memory: memory, Shortages: g.use.GetShortages()}
 		g.outbox.Use(g.use)
+	}
+}
+
+// SetBookedUse records what the running attempts of a kind use of their requests for memory. The
+// caller must hold the lock.
+func (g *Agent) SetBookedUse(kind kinds.Name, use attempts.BookedUse) {
+	old, sum := g.booked[kind], &g.tracker.Booked
+	g.booked[kind] = use
+	sum.Foreign += use.Foreign - old.Foreign
+	sum.Rounds += use.Rounds - old.Rounds
+	if use.Foreign > old.Foreign { // drafts may have to make room
+		g.Dispatch()
 	}
 }
 

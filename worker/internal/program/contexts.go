@@ -65,13 +65,16 @@ func (e *Executor) isCrowded() bool {
 	var count int
 	var bytes int64
 	for _, p := range e.idle {
-		if !p.inOwnSlot {
-			count++
+		if p.inOwnSlot {
+			continue
+		}
+		count++
+		if !p.servesStretches() {
 			bytes += p.meter.Resident()
 		}
 	}
 	spare := e.Agent.PoolMemory(e.cfg.Limits.SupplementBytes, 0) / contextsPart
-	return count > assured+e.contexts.places || (count > assured && bytes > spare)
+	return count > assured+e.contexts.places || (count > assured && bytes > max(spare, 0))
 }
 
 // chooseVictim returns the process that leaves a crowded pool.
@@ -81,7 +84,10 @@ func (e *Executor) isCrowded() bool {
 // process. If the oldest process is still in use, a random small namespace therefore loses its own.
 // The keepers of drafts leave last.
 func (e *Executor) chooseVictim() *process {
-	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
+	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStretches() })
+	if i < 0 {
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
+	}
 	if i < 0 {
 		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })
 	}

@@ -42,9 +42,8 @@ func (x *execution) takeKeeper() *process {
 		return nil
 	}
 	x.idle = slices.Delete(x.idle, i, i+1)
-	maxSupplement := subprocess.MaxSupplement(m.storedBytes, x.cfg.Limits.SupplementBytes)
-	suits := p.identity == x.identity && !subprocess.Outgrows(p.heldBytes, maxSupplement)
-	m.encodes = !suits || !x.mayKeepIn(p)
+	suits := p.identity == x.identity && !subprocess.Outgrows(p.heldBytes, m.storedBytes)
+	m.encodes = !suits || !x.attempt.MayKeep()
 	return p
 }
 
@@ -52,27 +51,29 @@ func (x *execution) takeKeeper() *process {
 func (x *execution) planKeeping() {
 	if x.process == nil { // the process of a dropped draft must not use memory beside its successor
 		x.dropIdle((*process).isAbandoned)
-		return
 	}
-	x.method.mayKeep = !x.method.encodes && x.mayKeepIn(x.process)
+	x.method.mayKeep = !x.method.encodes && x.attempt.MayKeep() && (x.method.hasKeeper || x.hasPlaceForKeeper())
 }
 
-// mayKeepIn reports whether a process that the attempt has taken from the pool can keep its changes.
-// The end of a keeper costs all rounds since the last store, so the pool must have room for it.
-// The caller must hold the lock.
-func (x *execution) mayKeepIn(p *process) bool {
-	if !x.attempt.MayKeep() || !p.canKeep || p.identity.deployment != "" {
-		return false
+// hasPlaceForKeeper reports whether the pool has room for a further keeper, because the end of a keeper
+// costs all rounds since the last store. The tracker limits their memory. The caller must hold the lock.
+func (x *execution) hasPlaceForKeeper() bool {
+	places := x.receivers
+	if x.attempt.Namespace.IsLargeDraft() {
+		places += x.contexts.places
 	}
-	keepers, supplements := 1, p.measuredSupplement()
 	for _, other := range x.idle {
 		if other.keeps {
-			keepers++
-			supplements += other.measuredSupplement()
+			places--
 		}
 	}
-	hasPlace := p.keeps || keepers <= x.receivers
-	return hasPlace && supplements <= subprocess.KeepingMemory(x.cfg.Limits.SupplementBytes, x.cfg.Slots, x.identity.memory)
+	return places > 0 && x.identity.deployment == ""
+}
+
+// servesStretches reports whether a waiting process keeps a draft, or will keep the next one of its
+// namespace. Only the tracker ends such a process for its memory. The caller must hold the lock.
+func (p *process) servesStretches() bool {
+	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsDraft())
 }
 
 // isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
@@ -91,13 +92,6 @@ func (x *execution) joinDraft(p *process, applied bool) bool {
 	return applied && x.method.succeeded && !p.draft.IsDropped()
 }
 
-// loseDraft records why a waiting process ends, if it keeps a draft. The caller must hold the lock.
-func (p *process) loseDraft(cause string) {
-	if p.keeps && !p.isAbandoned() {
-		p.receiver.namespace.LoseDraft(cause)
-	}
-}
-
 // planDraft sets the fields of a request that let the process keep or encode its changes.
 func (c *exchange) planDraft() error {
 	m, request := c.method, c.request.Method
@@ -106,7 +100,20 @@ func (c *exchange) planDraft() error {
 	}
 	m.kept = false
 	request.Encode = m.encodes
-	request.Keep = m.mayKeep && request.Current // declarations need a report with their variables
+	request.Keep = m.mayKeep && c.canKeep
+	return nil
+}
+
+// checkKeeping follows the binding before a call. New declarations need a report with their variables.
+// The request has already told the process to keep its changes, so the call begins again in another one.
+func (c *exchange) checkKeeping() error {
+	request, binding := c.request.Method, c.receiver.binding
+	precedesCall := !request.Current && c.method.binds == 1
+	declares := len(binding.Put)+len(binding.Delete)+len(binding.New) > 0
+	if request.Keep && precedesCall && declares {
+		c.method.mayKeep = false
+		return &refusal{err: errStale}
+	}
 	return nil
 }
 

@@ -256,7 +256,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			x.process.folder.CountHome(x.ctx, &x.attempt.Lost)
 		}
 		switch {
-		case errors.Is(err, errStale): // only the first process comes from the pool
+		case errors.Is(err, errStale): // only the first process comes from the pool, and see checkKeeping
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
 			x.attempt.Lost = workdir.Created{}
 			// The process may have answered before the worker saw that it had exceeded its memory.

@@ -196,6 +196,9 @@ func (c *exchange) bind(description []byte) error {
 	if f := m.checkSharing(r); f != nil {
 		return &refusal{failure: f}
 	}
+	if err := c.checkKeeping(); err != nil {
+		return err
+	}
 	m.findLacking(r)
 	adopted := frame.AppendStrings(nil, r.binding.New)
 	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
@@ -284,7 +287,7 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 		c.Removes = x.method.removes
 		c.VotesToStop = x.method.votesToStop
 		x.subtasks.addTo(c)
-		report.Process, report.Kept = x.process, x.method.kept
+		report.Process, report.Kept, report.Held = x.process, x.method.kept, x.process.heldBytes
 		if !c.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}

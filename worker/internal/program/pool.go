@@ -8,7 +8,6 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/run/program/protocol"
-	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -136,20 +135,22 @@ func (e *Executor) freeBookedMemory() {
 	}
 	e.limitIdle()
 	free := e.Agent.FreeMemory()
-	for _, keepers := range [...]bool{true, false} { // they get the free memory first
-		e.dropIdle(func(p *process) bool {
-			if p.keeps != keepers {
-				return false
-			}
-			held := max(p.meter.Resident()-idleBytes, 0)
-			if held > max(free, 0) {
-				p.loseDraft(runner.KeeperEvicted)
-				return true
-			}
-			free -= held
-			return false
-		})
+	for _, p := range e.idle {
+		if p.servesStretches() {
+			free -= max(p.meter.Resident()-idleBytes, 0)
+		}
 	}
+	e.dropIdle(func(p *process) bool {
+		if p.servesStretches() {
+			return false
+		}
+		held := max(p.meter.Resident()-idleBytes, 0)
+		if held > max(free, 0) {
+			return true
+		}
+		free -= held
+		return false
+	})
 }
 
 // dropIdle ends the waiting processes that unwanted selects.

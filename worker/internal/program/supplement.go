@@ -9,7 +9,6 @@ import (
 	"farm/internal/run/sandbox/confine"
 	"farm/internal/wire"
 	"farm/internal/work/slow"
-	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -107,29 +106,26 @@ func (x *execution) fitsNamespace(p *process) bool {
 }
 
 // limitSupplements ends the processes that have waited longest, until the measured supplements of the others fit into Limits.SupplementBytes.
-// Keepers of drafts come last. The caller must hold the lock.
+// Those that serve stretches stay. The caller must hold the lock.
 func (e *Executor) limitSupplements() {
 	var sum int64
 	for _, p := range e.idle {
 		sum += p.measuredSupplement()
 	}
-	for _, keepers := range [...]bool{false, true} {
-		if sum <= e.cfg.Limits.SupplementBytes {
-			return
-		}
-		e.dropIdle(func(p *process) bool {
-			supplement := p.measuredSupplement()
-			if supplement == 0 || sum <= e.cfg.Limits.SupplementBytes || p.keeps != keepers {
-				return false
-			}
-			sum -= supplement
-			if p.receiver != nil {
-				p.receiver.namespace.Unload(slow.Memory)
-			}
-			p.loseDraft(runner.KeeperEvicted)
-			return true
-		})
+	if sum <= e.cfg.Limits.SupplementBytes {
+		return
 	}
+	e.dropIdle(func(p *process) bool {
+		supplement := p.measuredSupplement()
+		if supplement == 0 || sum <= e.cfg.Limits.SupplementBytes || p.servesStretches() {
+			return false
+		}
+		sum -= supplement
+		if p.receiver != nil {
+			p.receiver.namespace.Unload(slow.Memory)
+		}
+		return true
+	})
 }
 
 func (p *process) measuredSupplement() int64 {

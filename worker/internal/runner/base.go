@@ -76,6 +76,7 @@ func (b *Base) MemoryIsBooked() bool { return b.withMemory > 0 }
 func (b *Base) Tick(now time.Time) {
 	var outputs []*subprocess.Output
 	var memory int64
+	var booked attempts.BookedUse
 	b.Agent.Lock()
 	for _, r := range b.running {
 		if r.process == nil {
@@ -84,8 +85,12 @@ func (b *Base) Tick(now time.Time) {
 		cpu, held := r.process.Sample()
 		r.countCPU(cpu)
 		memory += held
+		if r.Grant.Memory > 0 {
+			booked.Add(r.Attempt, r.Grant.Memory, held)
+		}
 		outputs = append(outputs, r.output)
 	}
+	b.Agent.SetBookedUse(b.kind, booked)
 	if passed := now.Sub(b.usedSince); passed >= useInterval {
 		b.Agent.SetUseOf(b.kind, uint32(1000*b.usedCPU/passed), memory)
 		b.usedCPU, b.usedSince = 0, now

@@ -18,7 +18,6 @@ func DraftLost(cause string) error { return draftLostError(cause) }
 const (
 	KeeperEnded    = "the process with the rounds since the last store has ended"
 	KeeperOutgrown = "the rounds since the last store have outgrown the memory of their process"
-	KeeperEvicted  = "the worker has needed the memory of the process with the rounds since the last store"
 	KeeperFailed   = "the variables cannot be stored: "
 )
 

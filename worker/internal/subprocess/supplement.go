@@ -43,15 +43,8 @@ func Oversized(supplement, maxSupplement int64) bool { return maxSupplement < su
 
 // Outgrows reports whether a process holds more than the stored size of its namespace can explain.
 // Such a keeper of a draft must encode, so that its greatest supplement follows its variables.
-func Outgrows(held, maxSupplement int64) bool {
-	return held >= minSupplement && gcpace.WithGarbage(held) > maxSupplement
-}
-
-// KeepingMemory returns the greatest sum of the supplements of all keepers of drafts, on a worker
-// that offers this much memory, and whose tasks ask for so many bytes. It leaves room to grow before
-// the worker ends idle processes.
-func KeepingMemory(offered int64, slots int, asked int64) int64 {
-	return max(offered-int64(slots)*asked, 0) / 4 * 3
+func Outgrows(held, stored int64) bool {
+	return held >= minSupplement && gcpace.WithGarbage(held) > maxExpansion*stored
 }
 
 // ReadPhase decodes the frame with which a child announces a phase.

@@ -178,3 +178,16 @@ func (g *Gauge) End() (allocated int64) {
 	}
 	return allocated
 }
+
+// Tidy returns the garbage of a large namespace at once, after the process has loaded or encoded it
+// for a draft. All processes of a loop do that at the same time, and would have that garbage together.
+func (g *Gauge) Tidy() {
+	if g.stored < smallNewBytes && g.Held() < smallNewBytes {
+		return
+	}
+	if g.tidy != nil {
+		g.tidy.Stop()
+	}
+	debug.FreeOSMemory()
+	g.measured = min(g.measured, g.read().inUse)
+}

@@ -66,6 +66,8 @@ type Attempt struct {
 	readOf *readCopy // nil unless it is a read
 	abandonment
 	stretchPlace
+	mayRepeat  bool  // its loop has stretches, although the attempt can be an ordinary one
+	storeBytes int64 // its part of draftMemory.storeBytes
 	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
 	Lender *CachedNamespace
 
@@ -99,6 +101,7 @@ type Report struct {
 	// Kept means that this process has not encoded the changes, see Attempt.MayKeep.
 	Process Process
 	Kept    bool
+	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes
 
 	inherited  []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
 	itemChunks int           // number of Chunks at the end that SetChanges has added

@@ -28,6 +28,7 @@
 // Any doubt loses the draft: a failure, an interrupted keeper, a success in another process. A copy with a
 // draft is never the base of another epoch or of a read, and an ordinary task gets it only after its
 // store. It leaves the memory as a whole, so no process can take the next copy for the one it knows.
+// Drafts never expire (draftidle.go), and have their own limits of memory (draftmemory.go).
 //
 // # Reads
 //

@@ -30,6 +30,7 @@ type draft struct {
 	changed map[string]bool // keys that it has put or deleted; true if the committed version has the key
 	keeper  Process         // has changes that the items lack; can be nil
 	encodes bool            // a keeper had to encode early, so no process keeps changes again
+	storing bool            // its keeper has encoded for the store, which is yet to be reported
 	stored  bool            // its changes are reported; only a later task shows that they are committed
 	lost    string          // the reason why it cannot continue, or empty
 	used    time.Time       // end of its last attempt
@@ -92,9 +93,8 @@ func (ns *CachedNamespace) hasOpenDraft() bool {
 	return d != nil && !d.stored && d.lost == ""
 }
 
-// LoseDraft records why the draft of a namespace cannot continue, if there is a draft. An executor
-// that ends a keeper calls it only to improve the message: the next task finds the loss anyway.
-func (ns *CachedNamespace) LoseDraft(cause string) {
+// loseDraft records why the draft of a namespace cannot continue, if there is a draft.
+func (ns *CachedNamespace) loseDraft(cause string) {
 	if d := ns.draft; d != nil && d.lost == "" {
 		d.lost, d.keeper, d.stored = cause, nil, false
 	}
@@ -121,7 +121,8 @@ func (t *Tracker) leaveDraft(ns *CachedNamespace, a *Attempt) bool {
 }
 
 // admit compares the attempt whose turn it is with the draft of its namespace, and reports whether
-// an executor must run it. Otherwise the attempt has ended, or has gone back to the leader.
+// an executor must run it. Otherwise the attempt has ended, has gone back to the leader, or waits for
+// other stores.
 func (t *Tracker) admit(a *Attempt) bool {
 	ns := a.Namespace
 	if d := ns.draft; d != nil && d.stretch != a.stretch {
@@ -131,13 +132,18 @@ func (t *Tracker) admit(a *Attempt) bool {
 		}
 		ns.draft = nil
 	}
+	t.recordInStretches(a)
 	if !a.InStretch() {
 		return true
 	}
+	t.refuseIfFull(a)
 	c := &api.Complete{Ending: api.Ending_DRAFT_LOST, Cause: t.whyLost(a)}
 	if c.Cause == "" {
-		if !a.stores || a.Keeper() != nil {
+		if !a.stores {
 			return true
+		}
+		if a.Keeper() != nil {
+			return t.mayEncode(a)
 		}
 		c.Ending, c.Outcome = api.Ending_SUCCESS, &api.Outcome{}
 	}
@@ -150,10 +156,10 @@ func (t *Tracker) admit(a *Attempt) bool {
 // whyLost returns the reason why the worker lacks the draft that an attempt names, or "".
 func (t *Tracker) whyLost(a *Attempt) string {
 	switch d := a.Namespace.draft; {
+	case a.stretch == t.drafts.lostStretch:
+		return t.drafts.lostBecause
 	case d == nil && a.draft == 0:
 		return ""
-	case d == nil && a.stretch == t.evictedStretch:
-		return "the namespaces do not fit into the memory that the worker has for them"
 	case d == nil:
 		return "the worker lacks the rounds since the last store"
 	case d.lost != "":
@@ -171,11 +177,11 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	switch {
 	case a.State != Running:
 		if keeper != nil {
-			ns.LoseDraft("an attempt was interrupted in the process with the rounds since the last store")
+			ns.loseDraft("an attempt was interrupted in the process with the rounds since the last store")
 		}
 		return
 	case r.Ending != api.Ending_SUCCESS || r.Removes:
-		ns.LoseDraft("an earlier task of the namespace has not succeeded")
+		ns.loseDraft("an earlier task of the namespace has not succeeded")
 		r.Stretch, r.Draft = a.stretch, a.draft
 		return
 	}
@@ -184,7 +190,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 		cause = "the task has not run in the process with the rounds since the last store"
 	}
 	if cause != "" {
-		ns.LoseDraft(cause)
+		ns.loseDraft(cause)
 		r.release()
 		*r = Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: r.Epoch, Base: r.Base, Ending: api.Ending_DRAFT_LOST, Cause: cause}}
 		return
@@ -197,7 +203,9 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 	d.tasks++
 	d.keeper, d.used = nil, t.now
 	if r.Kept {
-		d.keeper = r.Process
+		d.keeper, ns.held = r.Process, r.Held
+	} else if !a.stores {
+		ns.held = 0
 	}
 	t.addToDraft(ns, r.takeChanges())
 	if a.stores {
@@ -209,7 +217,7 @@ func (t *Tracker) finishInDraft(a *Attempt, r *Report) {
 // has run no code. It waits again, and can then run in any process. See ItemDelta.SplitLarge.
 func (t *Tracker) Encoded(a *Attempt, keeper Process, changes ItemDelta, now time.Time) {
 	if d := a.Namespace.draft; d != nil && d.keeper == keeper {
-		d.keeper, d.encodes = nil, true
+		d.keeper, d.encodes, d.storing = nil, true, a.stores
 		t.addToDraft(a.Namespace, changes)
 	}
 	t.Unstart(a, now)

@@ -255,7 +255,9 @@ func (m *draftModel) disturb() {
 	case 0:
 		m.drop()
 	case 1:
+		m.tracker.Limits = DraftLimits{Own: int64(m.rnd.IntN(2))} // the draft fits, or is lost
 		m.tracker.Evict(0)
+		m.tracker.Limits = DraftLimits{}
 	case 2:
 		m.revokeFrom(m.rnd.IntN(len(m.assigned) + 1))
 	case 3:

@@ -127,7 +127,7 @@ func TestTaskThatDoesNotSucceedSpoilsTheDraft(t *testing.T) {
 			if c := s.out.last; c.Stretch != 7 || c.Draft != 1 {
 				t.Errorf("the report does not name its draft: %v", c)
 			}
-			a.Namespace.LoseDraft("a later cause")
+			a.Namespace.loseDraft("a later cause")
 			s.assign(false)
 			s.void(a) // the next task has waited for the answer to a removal
 			s.wantLoss(t, "has not succeeded")
@@ -310,7 +310,7 @@ func TestKeeperIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
 	if !ns.IsKeptBy("keeper") || ns.IsKeptBy("another process") {
 		t.Errorf("the draft is %+v", ns.draft)
 	}
-	ns.LoseDraft("killed")
+	ns.loseDraft("killed")
 	if ns.IsKeptBy("keeper") {
 		t.Error("a lost draft needs its keeper")
 	}
@@ -319,7 +319,7 @@ func TestKeeperIsNeededOnlyWhileItsDraftIsOpen(t *testing.T) {
 func TestEndedDraftIsEvictedLikeAnyNamespace(t *testing.T) {
 	for name, end := range map[string]func(*stretchTest){
 		"stored": func(s *stretchTest) { s.settle(s.reportStore(), 3) },
-		"lost":   func(s *stretchTest) { s.namespaces["n"].LoseDraft("killed") },
+		"lost":   func(s *stretchTest) { s.loseStretch(7, "too large") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDraft()

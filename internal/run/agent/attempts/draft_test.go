@@ -162,18 +162,6 @@ func TestLateAnswerLeavesAStoredDraft(t *testing.T) {
 	s.wantRun(t, "drafted", 2)
 }
 
-func TestEvictedDraftNamesTheMemory(t *testing.T) {
-	s := newStretchTest()
-	s.run(ItemDelta{})
-	s.Evict(0)
-	s.load = &api.Load{Version: 1}
-	s.assign(false)
-	s.Next()
-	if c := s.out.last; c.Ending != api.Ending_DRAFT_LOST || !bytes.Contains([]byte(c.Cause), []byte("memory")) {
-		t.Errorf("the report is %v", c)
-	}
-}
-
 func TestReadsDoNotFollowAStore(t *testing.T) {
 	committed := &api.Item{Key: "v/a", Value: []byte("committed")}
 	s := newStretchTest(committed)

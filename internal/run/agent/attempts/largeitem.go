@@ -20,7 +20,7 @@ import (
 type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
-	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks
+	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks, and after Tracker.shed
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
 	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using memory.

@@ -39,6 +39,11 @@ type CachedNamespace struct {
 	recent       *list.Element
 	draft        *draft // nil unless a stretch has changed the namespace, see draft.go
 
+	// See draftmemory.go.
+	inStretches  bool       // its last attempt was in a stretch
+	held         int64      // memory that its last keeper has measured, in bytes
+	countedDraft draftBytes // as counted in Tracker.drafts
+
 	queue     []*Attempt // waiting attempts, in the leader's order
 	running   *Attempt
 	unsettled []*Attempt // reported attempts without an answer, in the order in which they ran
@@ -265,7 +270,8 @@ func (t *Tracker) undoReported(a *Attempt) {
 
 // undoFrom undoes the unsettled attempts of a namespace from the i-th one on.
 func (t *Tracker) undoFrom(ns *CachedNamespace, i int) {
-	ns.LoseDraft("the worker has undone a task before the stretch")
+	ns.loseDraft("the worker has undone a task before the stretch")
+	t.updateMemory(ns)
 	for _, a := range slices.Backward(ns.unsettled[i:]) {
 		if a.undo != nil {
 			ns.apply(*a.undo)
@@ -298,8 +304,9 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
+	t.drafts.add(ns.countedDraft, -1)
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
-	ns.LoseDraft("the namespace has left the worker") // for DraftRef.IsDropped
+	ns.loseDraft("the namespace has left the worker") // for DraftRef.IsDropped
 	ns.draft = nil
 	if ns.OnRemove != nil {
 		ns.OnRemove(ns)
@@ -314,7 +321,11 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
+	drafted, absent := ns.measureDraft()
+	t.drafts.add(ns.countedDraft, -1)
+	t.drafts.add(drafted, 1)
+	ns.countedDraft = drafted
+	n := ns.ItemBytes - absent + NamespaceBytes + int64(len(ns.Items))*64
 	t.MemoryBytes += n - ns.countedBytes
 	ns.countedBytes = n
 }
@@ -341,25 +352,38 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 	return bytes
 }
 
-// Evict removes the least recently used namespaces without attempts until the others fit
-// into a number of bytes. Drafts leave last, because their loops must then repeat rounds.
-func (t *Tracker) Evict(limit int64) {
-	t.evict(limit, false)
-	t.evict(limit, true)
+// Evict fits the namespaces into a cache of so many bytes. It first sheds chunks, and then removes
+// the least recently used namespaces without attempts. Open drafts stay, see draftmemory.go.
+func (t *Tracker) Evict(cacheBytes int64) {
+	t.drafts.cacheBytes = cacheBytes
+	t.relieve()
+	t.MakeRoom(cacheBytes)
 }
 
-func (t *Tracker) evict(limit int64, drafts bool) {
-	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
+// MakeRoom is like Evict, but only for the present moment.
+func (t *Tracker) MakeRoom(cacheBytes int64) {
+	d := &t.drafts
+	limit := cacheBytes + d.pinned
+	if t.Limits.Own > 0 { // a store arrives in a frame, which is then copied
+		limit = min(limit, max(t.Limits.Own, cacheBytes)-2*d.storeBytes)
+	}
+	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
+	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; e = e.Prev() {
+		t.shed(e.Value.(*CachedNamespace))
+	}
+	for e := t.recent.Back(); e != nil && (t.MemoryBytes > limit || hasTooManyProcesses()); {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
-		if ns.inUse() || ns.hasOpenDraft() != drafts {
+		if ns.inUse() || ns.hasOpenDraft() {
 			continue
 		}
-		if drafts {
-			t.evictedStretch = ns.draft.stretch
+		isShed := ns.countedBytes < ns.ItemBytes/2
+		freesCache := t.MemoryBytes > limit && !isShed
+		freesProcess := ns.inStretches && hasTooManyProcesses()
+		if freesCache || freesProcess {
+			t.removeNamespace(ns)
+			t.out.Forgot(ns.Name)
 		}
-		t.removeNamespace(ns)
-		t.out.Forgot(ns.Name)
 	}
 }
 

@@ -35,6 +35,9 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		if wanted {
 			t.applyReport(a)
 		}
+		if a.InStretch() {
+			t.updateMemory(ns)
+		}
 		t.enqueue(ns)
 	}
 	if wanted {

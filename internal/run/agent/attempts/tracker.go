@@ -32,6 +32,8 @@ type Tracker struct {
 	NoChunks    bool   // return attempts in namespaces with large values, because the worker cannot read them
 	Returned    uint64 // number of returned attempts
 	MemoryBytes int64  // estimated memory of all namespaces, in bytes
+	Limits      DraftLimits
+	Booked      BookedUse // as last measured
 
 	out         Outbox
 	slots       int
@@ -54,8 +56,8 @@ type Tracker struct {
 	lastCall    uint64            // number of the newest one
 	reads       reads
 
-	evictedStretch uint64    // of the last draft that Evict has removed
-	askedAt        time.Time // see TakeIdleDrafts
+	drafts  draftMemory
+	askedAt time.Time // see TakeIdleDrafts
 }
 
 // New returns a tracker for a worker with the given number of slots.
@@ -159,6 +161,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	t.attempts[a.Key] = a
 	t.hasNewWork = true
 	a.inStep, a.stretchPlace = in.Step != nil, stretchPlaceOf(in)
+	a.mayRepeat = a.InStretch() || in.Step.GetMayRepeat()
 	t.nameBytes += a.nameBytes()
 	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
@@ -308,6 +311,9 @@ func (t *Tracker) remove(a *Attempt) {
 		t.Return(next)
 	}
 	a.State = Removed
+	if a.storeBytes > 0 {
+		t.endStore(a)
+	}
 	t.endCalls(a)
 	a.report.release()
 	a.report.Changes = ItemDelta{}

@@ -115,8 +115,12 @@ func (s *state) encodeKept(req *protocol.Request) protocol.Result {
 	current.Store(&Task{Request: req}) // a MarshalBinary method can use package farm
 	s.beginMeasuring()
 	s.Tracker.KeepsNumbers = !req.Method.MayRenumber
-	defer s.measure()
-	return s.storeAfter(protocol.Result{JSON: []byte("null")})
+	r := s.storeAfter(protocol.Result{JSON: []byte("null")})
+	s.measure()
+	if s.gauge != nil {
+		s.gauge.Tidy()
+	}
+	return r
 }
 
 // prepareMethod gives the receiver the state of the namespace, and returns the caller of the method.

@@ -1,6 +1,9 @@
 package protocol
 
 import (
+	"encoding/binary"
+	"slices"
+
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
@@ -36,7 +39,7 @@ type Method struct {
 	Read bool
 
 	// Keep asks the process to send no changes after a successful call, unless it is then spent. The
-	// next request that lacks Keep sends them. Encode does only that, and calls no method. Both need Current.
+	// next request that lacks Keep sends them. Encode does only that, and calls no method. Encode needs Current.
 	Keep, Encode bool
 
 	// These fields are as in api.Assign too. The last two need the first.
@@ -150,6 +153,8 @@ type Change struct {
 // Append appends the body of the frame.
 func (c Change) Append(b []byte) []byte {
 	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
+	// A buffer that grows edit by edit would leave four times its size as garbage.
+	b = slices.Grow(b, c.Patch.NewBytes()+len(c.Data)+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
 	for _, e := range c.Patch {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))
 		b = wire.AppendBytes(b, e.Bytes)

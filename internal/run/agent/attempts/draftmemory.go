@@ -1,0 +1,258 @@
+package attempts
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A draft is work, so it does not compete with the cache of namespaces. It has two limits of its own:
+//
+//   - A process has each variable twice, encoded and decoded. So the variables of all drafts get
+//     draftPercent of the memory that the worker offers, less what other tasks really use of their
+//     requests. A request that is only booked takes nothing away.
+//   - A draft without a keeper is in the items, and so in the worker's own process. These pinned
+//     bytes get DraftLimits.Own.
+//
+// The worker needs no third copy of a keeper's variables. If the cache is full, it sheds the chunks
+// that the farm has too, and fetches them again for a patch. A store passes through it in portions.
+// For example, a node with 170 MiB of cache runs eight namespaces of 100 MiB. They stay in their
+// processes, and only one at a time is in the node while it is being stored.
+//
+// A draft beyond a limit is lost only as a last resort, see relieve.
+
+const (
+	// draftPercent leaves a tenth of the offer for garbage and for the processes themselves.
+	draftPercent = 45
+	// LargeDraftBytes is the size from which a namespace takes more memory than its process does.
+	// Executors have further places for the keepers of such drafts.
+	LargeDraftBytes = 4 << 20
+)
+
+// DraftLimits has the memory for drafts, in bytes. A zero means no limit.
+type DraftLimits struct {
+	Offered    int64  // the worker's --memory
+	Own        int64  // for pinned bytes
+	OwnSetting string // names the source of Own for the user
+}
+
+// BookedUse is the memory that running attempts really use of their requests, in bytes.
+type BookedUse struct {
+	Foreign int64 // attempts that belong to no loop with stretches
+	Rounds  int64 // attempts in keepers, beyond their variables
+}
+
+// Add counts a running attempt that has booked some memory, and whose process is so large. It leaves
+// out the tasks of loops that load or store variables, because no round of a stretch has that cost.
+func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
+	switch {
+	case !a.mayRepeat:
+		u.Foreign += min(resident, booked)
+	case a.Keeper() != nil && !a.stores:
+		u.Rounds += min(max(resident-a.Namespace.held, 0), booked)
+	}
+}
+
+// draftBytes is the memory of one namespace that stretches use, or of all of them.
+type draftBytes struct {
+	all    int64 // variables, also between two stretches
+	open   int64 // the part in open drafts
+	pinned int64 // items of open drafts that only this worker has
+}
+
+func (b *draftBytes) add(other draftBytes, sign int64) {
+	b.all += sign * other.all
+	b.open += sign * other.open
+	b.pinned += sign * other.pinned
+}
+
+// draftMemory is the part of a Tracker that limits its drafts.
+type draftMemory struct {
+	draftBytes
+	stores      []*Attempt // that encode their drafts, or wait for the leader's answer
+	storeBytes  int64      // their variables
+	afterStores []*CachedNamespace
+	cacheBytes  int64 // as in the last call of Evict
+
+	// The last stretch that the worker has given up for lack of memory.
+	lostStretch uint64
+	lostBecause string
+}
+
+// AwaitsDraft reports whether a large namespace is between two stretches of its loop. The tracker then
+// counts the memory of its process and evicts the namespace if necessary, so an executor need not.
+// The namespace can be nil.
+func (ns *CachedNamespace) AwaitsDraft() bool {
+	if !ns.IsLargeDraft() || !ns.inStretches || ns.Items == nil {
+		return false
+	}
+	return !ns.hasOpenDraft() || ns.draft.storing
+}
+
+// IsLargeDraft reports whether a namespace, which can be nil, has at least LargeDraftBytes.
+func (ns *CachedNamespace) IsLargeDraft() bool { return ns != nil && ns.ItemBytes >= LargeDraftBytes }
+
+// recordInStretches follows the attempt whose turn it is in a namespace.
+func (t *Tracker) recordInStretches(a *Attempt) {
+	if ns := a.Namespace; ns.inStretches != a.InStretch() {
+		ns.inStretches, ns.held = a.InStretch(), 0
+		t.updateMemory(ns)
+	}
+}
+
+// variableBytes estimates the size of the variables. The items of a keeper lag behind, and maps
+// take much more memory than their items.
+func (ns *CachedNamespace) variableBytes() int64 { return max(ns.ItemBytes, ns.held/2) }
+
+// measureDraft returns the memory of a namespace in stretches, and the bytes that its large items lack.
+func (ns *CachedNamespace) measureDraft() (b draftBytes, absent int64) {
+	if !ns.inStretches {
+		return b, 0
+	}
+	b.all = ns.variableBytes()
+	isOpen := ns.hasOpenDraft()
+	pinned := ns.ItemBytes
+	for key, x := range ns.Large {
+		rest := int64(x.Size() - len(x.beginning))
+		if x.Chunks() == nil {
+			absent += rest
+		}
+		if !ns.hasDrafted(key) {
+			pinned -= rest
+		}
+	}
+	if isOpen {
+		b.open = b.all
+	}
+	if isOpen && !ns.draft.storing {
+		b.pinned = pinned
+	}
+	return b, absent
+}
+
+// hasDrafted reports whether the farm lacks the present item of a key, because it belongs to a draft.
+func (ns *CachedNamespace) hasDrafted(key string) bool {
+	if ns.draft == nil {
+		return false
+	}
+	_, isChanged := ns.draft.changed[key]
+	return isChanged
+}
+
+// variableLimit returns the size of variables up to which loops should run in stretches.
+func (t *Tracker) variableLimit() int64 {
+	free := max(t.Limits.Offered-t.Booked.Foreign, 0)
+	return min(free*draftPercent/100, max(free-t.Booked.Rounds, 0)/2)
+}
+
+// exceedsOffer reports whether the processes for so many bytes of variables do not fit at all.
+func (t *Tracker) exceedsOffer(bytes int64) bool {
+	return t.Limits.Offered > 0 && 2*bytes > t.Limits.Offered-t.Booked.Foreign
+}
+
+// lackOfOffer explains why so many bytes of variables are too many.
+func (t *Tracker) lackOfOffer(bytes int64) string {
+	text := fmt.Sprintf("its loops have %d MiB of variables, but its --memory of %d MiB permits stretches up to %d MiB",
+		bytes>>20, t.Limits.Offered>>20, t.variableLimit()>>20)
+	if used := t.Booked.Foreign + t.Booked.Rounds; used > 0 {
+		text += fmt.Sprintf(" while tasks use %d MiB", used>>20)
+	}
+	return text
+}
+
+func (t *Tracker) lackOfOwnMemory() string {
+	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB",
+		t.drafts.pinned>>20, t.Limits.OwnSetting, t.Limits.Own>>20)
+}
+
+// refuseIfFull gives up a stretch whose next draft would not fit. That stretch has only just begun.
+func (t *Tracker) refuseIfFull(a *Attempt) {
+	if a.draft > 0 || a.Namespace.draft != nil {
+		return
+	}
+	if bytes := t.drafts.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
+		t.loseStretch(a.stretch, t.lackOfOffer(bytes))
+	}
+}
+
+// relieve gives up the stretch with the largest draft if the worker cannot wait for a store: another
+// task uses the memory that it was promised, or the worker's own process could run out of memory.
+func (t *Tracker) relieve() {
+	switch d := &t.drafts; {
+	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
+		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.open }), t.lackOfOffer(d.open))
+	case t.Limits.Own > 0 && d.pinned > t.Limits.Own+t.Limits.Own/3:
+		t.loseStretch(t.largestStretch(func(b draftBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
+	}
+}
+
+// largestStretch returns the stretch whose open drafts have the greatest size.
+func (t *Tracker) largestStretch(size func(draftBytes) int64) (largest uint64) {
+	sizes := map[uint64]int64{}
+	for e := t.recent.Front(); e != nil; e = e.Next() {
+		ns := e.Value.(*CachedNamespace)
+		if !ns.hasOpenDraft() {
+			continue
+		}
+		sizes[ns.draft.stretch] += size(ns.countedDraft)
+		if sizes[ns.draft.stretch] > sizes[largest] {
+			largest = ns.draft.stretch
+		}
+	}
+	return largest
+}
+
+// loseStretch gives up all drafts of a stretch for lack of memory. Its next task reports that.
+func (t *Tracker) loseStretch(stretch uint64, cause string) {
+	t.drafts.lostStretch, t.drafts.lostBecause = stretch, cause
+	for _, ns := range t.namespaces { // the order does not matter
+		if ns.hasOpenDraft() && ns.draft.stretch == stretch {
+			ns.loseDraft(cause)
+			t.updateMemory(ns)
+		}
+	}
+}
+
+// mayEncode reports whether the store of a keeper fits into the cache beside the other stores.
+// Otherwise its namespace waits for one of them to end.
+func (t *Tracker) mayEncode(a *Attempt) bool {
+	d, bytes := &t.drafts, a.Namespace.variableBytes()
+	switch {
+	case a.storeBytes > 0: // it had to wait for a slot after all
+		return true
+	case len(d.stores) > 0 && d.storeBytes+bytes > d.cacheBytes:
+		d.afterStores = append(d.afterStores, a.Namespace)
+		return false
+	}
+	a.storeBytes = max(bytes, 1)
+	d.stores = append(d.stores, a)
+	d.storeBytes += a.storeBytes
+	t.Evict(d.cacheBytes)
+	return true
+}
+
+// endStore lets the waiting stores try again, after the end of an attempt that mayEncode has admitted.
+func (t *Tracker) endStore(a *Attempt) {
+	d := &t.drafts
+	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
+	d.storeBytes -= a.storeBytes
+	a.storeBytes = 0
+	for _, ns := range d.afterStores {
+		t.enqueue(ns)
+	}
+	d.afterStores = nil
+}
+
+// shed frees the chunks of a namespace in stretches, as far as the farm has them.
+func (t *Tracker) shed(ns *CachedNamespace) {
+	hasChanges := func(a *Attempt) bool { return !a.InStretch() || a.stores }
+	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
+	if !ns.inStretches || ns.running != nil || isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
+		return
+	}
+	for key, x := range ns.Large {
+		if !ns.hasDrafted(key) {
+			x.chunks.Store(nil)
+		}
+	}
+	t.updateMemory(ns)
+}
