@@ -15242,8 +15242,11 @@ type Complete struct {
 	Removes     bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
 	VotesToStop bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
 	// With SUCCESS in a stretch: the draft on which the attempt has really run, as in StepPlace.
-	Stretch       uint64 `protobuf:"varint,31,opt,name=stretch,proto3" json:"stretch,omitempty"`
-	Draft         uint64 `protobuf:"varint,32,opt,name=draft,proto3" json:"draft,omitempty"`
+	Stretch uint64 `protobuf:"varint,31,opt,name=stretch,proto3" json:"stretch,omitempty"`
+	Draft   uint64 `protobuf:"varint,32,opt,name=draft,proto3" json:"draft,omitempty"`
+	// With SUCCESS or DRAFT_LOST, and StepPlace.may_repeat: the reason why the drafts of the loop do not fit into the worker, for
+	// the user. The loop then stores, and runs ordinary rounds for a while. Ignored below feature level 11.
+	Shortage      string `protobuf:"bytes,1240,opt,name=shortage,proto3" json:"shortage,omitempty"`
 	Storing       int64  `protobuf:"varint,39,opt,name=storing,proto3" json:"storing,omitempty"` // for a task of a step: the time after took in which the worker has hashed and uploaded chunks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15480,6 +15483,13 @@ func (x *Complete) GetDraft() uint64 {
 		return x.Draft
 	}
 	return 0
+}
+
+func (x *Complete) GetShortage() string {
+	if x != nil {
+		return x.Shortage
+	}
+	return ""
 }
 
 func (x *Complete) GetStoring() int64 {
@@ -21890,7 +21900,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xb6\a\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xd3\a\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -21921,7 +21931,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\x12#\n" +
 	"\rvotes_to_stop\x18\xa0\x01 \x01(\bR\vvotesToStop\x12\x18\n" +
 	"\astretch\x18\x1f \x01(\x04R\astretch\x12\x14\n" +
-	"\x05draft\x18  \x01(\x04R\x05draft\x12\x18\n" +
+	"\x05draft\x18  \x01(\x04R\x05draft\x12\x1b\n" +
+	"\bshortage\x18\xd8\t \x01(\tR\bshortage\x12\x18\n" +
 	"\astoring\x18' \x01(\x03R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +

@@ -34,6 +34,7 @@ var needed = map[string][]string{
 		"scheduler.JournalSpace", "scheduler.Journal.Space", "replica/apiconv.LargestLoops",
 	},
 	"package leases answers a worker that asks about its idle drafts": {"scheduler.DraftHolder"},
+	"package leases passes on why drafts do not fit into a worker":    {"scheduler.Complete.Shortage"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

@@ -19,7 +19,8 @@ const (
 	extVote       = 11 // Complete.VotesToStop
 	extDraft      = 12 // Complete.Stretch and Complete.Draft
 	extStoreEvery = 13 // OpenStep.StoreEvery
-	extNewest     = extStoreEvery
+	extShortage   = 16 // Complete.Shortage
+	extNewest     = extShortage
 )
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
@@ -139,6 +140,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.Stretch != 0 {
 		w.put(extDraft, wire.AppendUint(wire.AppendUint(nil, c.Stretch), c.Draft))
 	}
+	if c.Shortage != "" {
+		w.put(extShortage, wire.AppendString(nil, c.Shortage))
+	}
 	return w.out
 }
 
@@ -151,6 +155,9 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 	case extDraft:
 		c.Stretch, c.Draft = value.Uint(), value.Uint()
 		return c.Stretch != 0
+	case extShortage:
+		c.Shortage = value.String()
+		return c.Shortage != ""
 	default:
 		return false
 	}

@@ -419,6 +419,9 @@ const (
 	yieldingFiles = 11
 	// uncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped stretches.
 	uncountedDrops = 11
+	// heededShortages is the level from which a loop runs ordinary rounds while its drafts do not fit
+	// into a worker. See steps_stretch_memory.go.
+	heededShortages = 11
 )
 
 // RaiseLevel raises the feature level.

@@ -76,6 +76,7 @@ func (s *State) endRound(x *stepRecord) {
 		s.endDraftedRound(x)
 		return
 	}
+	x.stretch.shortage.countRound()
 	s.steps.storeRounds(x, x.round, s.moment())
 	x.agreed = x.allHaveVoted()
 }

@@ -363,6 +363,7 @@ func (x *stepRecord) record() []byte {
 // releases can read the record of a step that uses nothing new.
 const (
 	tagStretch     = 10
+	tagShortage    = 16
 	tagRestart     = 20
 	tagHadInterval = 25
 )
@@ -371,6 +372,9 @@ const (
 func (x *stepRecord) appendTagged(b []byte) []byte {
 	if x.stretch.isUsed() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagStretch), x.stretch.append(nil))
+	}
+	if x.stretch.shortage.lasts() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.stretch.shortage.append(nil))
 	}
 	if x.continued != 0 || x.interrupted || x.repaired {
 		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.continued), x.interrupted), x.repaired)
@@ -387,6 +391,8 @@ func (x *stepRecord) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStretch:
 		x.stretch.read(value)
+	case tagShortage:
+		x.stretch.shortage.read(value)
 	case tagRestart:
 		x.continued, x.interrupted, x.repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadInterval:

@@ -28,6 +28,7 @@ import (
 //	steps_stretch_loss.go    losses and failures
 //	steps_stretch_gate.go    other work in a member
 //	steps_stretch_check.go   what a loop with stretches cannot do
+//	steps_stretch_memory.go  drafts that do not fit into a worker
 //	steps_stretch_record.go  the record, and the queries
 
 // stretchPhase is a state in the figure above.
@@ -53,6 +54,7 @@ const (
 	byDeployment
 	byEndingWorker
 	byFullMemory
+	byShortage
 )
 
 // Limits of stretches.
@@ -80,6 +82,8 @@ type stretches struct {
 	// These fields explain a slow loop to its user.
 	cause  storeCause // of the last early store or ordinary round
 	streak uint64     // successive rounds that were stored for some cause
+
+	shortage shortage
 
 	losses
 }
@@ -144,6 +148,9 @@ func (s *State) obstacleToStretch(x *stepRecord) storeCause {
 	if s.memoryIsFull() {
 		return byFullMemory
 	}
+	if x.stretch.shortage.lasts() {
+		return byShortage
+	}
 	for _, name := range x.group {
 		holder := s.workers.holder(s.namespaces.get(name))
 		switch {
@@ -190,6 +197,7 @@ func (s *State) advanceStretch(x *stepRecord) bool {
 
 // applyToStretch deals with a report that is a loss, or a part of a store. checked is the result of its checks.
 func (s *State) applyToStretch(t *TaskRecord, c *Complete, checked Result) (r Result, isDealtWith bool) {
+	s.steps.recordShortage(t, c, s.moment())
 	x := s.steps.stretchOf(t)
 	if x == nil {
 		return r, false

@@ -119,5 +119,8 @@ func (x *stepRecord) describeStretches() StretchInfo {
 	if h.every != 0 && h.streak >= explainedStreak {
 		v.StoresBecause = storeCauses[h.cause]
 	}
+	if h.every != 0 && h.shortage.lasts() {
+		v.StoresBecause = h.shortage.text
+	}
 	return v
 }

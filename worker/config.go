@@ -157,7 +157,7 @@ func (c Setup) draftLimits() attempts.DraftLimits {
 	case source == offer.OwnSource:
 		l.OwnSetting = "its " + source
 	default:
-		l.OwnSetting = "the memory of that process (" + source + ")"
+		l.OwnSetting = "the memory of its process (" + source + ")"
 	}
 	return l
 }

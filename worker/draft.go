@@ -158,6 +158,8 @@ func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
 	switch {
 	case isKilled && res.interruption == subprocess.NotInterrupted:
 		return a.KilledInLoop(f)
+	case res.shortage != nil && a.InStretch():
+		return res.shortage
 	case cr.request.kind == encodeDraft:
 		return runner.DraftLost(runner.KeeperFailed + f.Text())
 	case cr.inKeeper && f.Kind == outcome.Memory:

@@ -55,6 +55,14 @@ func DescribeShortage(err error) string {
 	return ""
 }
 
+// DraftShortage is like DescribeShortage, for api.Complete.Shortage.
+func (g *Agent) DraftShortage(err error) string {
+	if e, ok := errors.AsType[*headroom.Error](err); ok {
+		return "the variables do not fit into " + g.cfg.Drafts.OwnSetting + " (" + e.Reason + ")"
+	}
+	return ""
+}
+
 // fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
 // beginning. No attempt in the namespace starts before that.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {

@@ -91,6 +91,7 @@ const (
 	UnrepeatedParts  // an interrupted step repeats no part with the loss limit 1 that may have begun
 	LastingArguments // the messages of a loop keep its arguments when it loses StoreEvery
 	ReceivedFiles    // the files of a loop that a client has received give way on low disks
+	DraftShortages   // a loop runs ordinary rounds while its drafts do not fit into a worker
 
 	count
 )
@@ -184,6 +185,7 @@ var table = [count]struct {
 	UnrepeatedParts:  {level: 11},
 	LastingArguments: {level: 11},
 	ReceivedFiles:    {level: 11},
+	DraftShortages:   {level: 11},
 }
 
 // Level returns the first feature level that has the feature.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/feature"
@@ -14,6 +15,9 @@ import (
 	"farm/replica/leases"
 	"farm/scheduler"
 )
+
+// maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
+const maxShortage = 300
 
 // prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
 // a report that the farm cannot take into a failure.
@@ -37,6 +41,10 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Removes && x.d.store.Level() < scheduler.Deployments { // older nodes could not read the command
 		c = leases.FailedReport(c, "invalid", feature.Deployments.Refusal())
 	}
+	if c.Shortage != "" && !feature.DraftShortages.In(x.d.store.Level()) { // older nodes could not read the command
+		c.Shortage = ""
+	}
+	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
 	x.d.adviseStoreEvery(c)

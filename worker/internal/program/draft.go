@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"farm/internal/base/sys/headroom"
 	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -129,6 +130,8 @@ func (x *execution) encodeDraft() error {
 	switch {
 	case errors.Is(err, errStale) || p.killed:
 		return runner.DraftLost(runner.KeeperEnded)
+	case headroom.IsRefusal(err):
+		return err
 	case err != nil:
 		return runner.DraftLost(runner.KeeperFailed + err.Error())
 	case f != nil:

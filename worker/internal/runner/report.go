@@ -100,6 +100,11 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	if lost, ok := errors.AsType[draftLostError](err); ok {
 		return r.bareReport(api.Ending_DRAFT_LOST, string(lost))
 	}
+	if shortage := r.base.Agent.DraftShortage(err); shortage != "" && r.InStretch() {
+		report := r.bareReport(api.Ending_DRAFT_LOST, shortage)
+		report.Shortage = shortage
+		return report
+	}
 	mayBlame, kind := r.Assign.MayBlameWorker, string(r.base.kind)
 	switch {
 	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):

@@ -18,7 +18,7 @@ import (
 // For example, a node with 170 MiB of cache runs eight namespaces of 100 MiB. They stay in their
 // processes, and only one at a time is in the node while it is being stored.
 //
-// A draft beyond a limit is lost only as a last resort, see relieve.
+// Beyond a limit, the loop stores (draftshortage.go). A draft is lost only as a last resort, see relieve.
 
 const (
 	// draftPercent leaves a tenth of the offer for garbage and for the processes themselves.

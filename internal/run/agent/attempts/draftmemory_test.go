@@ -107,7 +107,7 @@ func (m *memoryTest) wantLoss(name, cause string) {
 	if a := m.next(name, false); a != nil {
 		m.t.Fatalf("an executor gets %s", a.Task)
 	}
-	if c := m.out.last; c.Ending != api.Ending_DRAFT_LOST || !strings.Contains(c.Cause, cause) {
+	if c := m.out.last; c.Ending != api.Ending_DRAFT_LOST || !strings.Contains(c.Cause, cause) || c.Shortage != c.Cause {
 		m.t.Fatalf("the report is %v, want a loss because %q", c, cause)
 	}
 }
@@ -223,4 +223,41 @@ func TestOwnProcessHasItsLimit(t *testing.T) {
 	if m.drafts.pinned > mib || m.MemoryBytes > mib {
 		t.Errorf("the worker keeps %d bytes, and counts %+v", m.MemoryBytes, m.drafts.draftBytes)
 	}
+}
+
+func (m *memoryTest) wantShortage(c *api.Complete, want string) {
+	m.t.Helper()
+	if !strings.Contains(c.Shortage, want) || (want == "") != (c.Shortage == "") {
+		m.t.Errorf("%s has the shortage %q, want %q", c.Task, c.Shortage, want)
+	}
+}
+
+func TestReportNamesTheLimitThatDraftsExceed(t *testing.T) {
+	m := newMemoryTest(t)
+	m.wantShortage(m.keep("a1", 20*mib), "")
+	m.wantShortage(m.keep("b1", 25*mib), "")
+	m.wantShortage(m.keep("b1", 26*mib), "its loops have 46 MiB of variables, but its --memory of 100 MiB permits stretches up to 45 MiB")
+	m.wantShortage(m.keep("b1", mib), "")
+	m.Booked.Rounds = 60 * mib
+	m.wantShortage(m.keep("b1", mib), "up to 20 MiB while tasks use 60 MiB")
+	m.Booked.Rounds, m.Limits.Own = 0, 3*mib
+	m.wantShortage(m.pin("c1", 2*mib), "")
+	m.wantShortage(m.pin("c2", 2*mib), "its own process has 4 MiB of unstored variables, but its --own-memory permits 3 MiB")
+}
+
+func TestOrdinaryRoundShowsThatAStretchWouldNotFit(t *testing.T) {
+	m := newMemoryTest(t)
+	m.keep("b1", 40*mib)
+	run := func(name, want string) {
+		t.Helper()
+		m.wantShortage(m.runOrdinary(name, variableOf(3*mib)), want)
+		m.Evict(0)
+	}
+	run("a1", "")
+	run("a1", "") // a message
+	run("a2", "its loops have 46 MiB")
+	m.round++
+	run("a1", "its loops have 46 MiB")
+	m.round++ // a2 has moved to another worker
+	run("a1", "")
 }

@@ -19,7 +19,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if a.InStretch() {
 		t.finishInDraft(a, &r)
 	}
-	ns, wanted := a.Namespace, a.State == Running
+	ns, wanted, place := a.Namespace, a.State == Running, a.Assign.GetStep()
 	if !wanted || ns == nil && !r.hasUpload() {
 		r.release()
 	}
@@ -37,6 +37,9 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		}
 		if a.InStretch() {
 			t.updateMemory(ns)
+		}
+		if wanted && a.mayRepeat {
+			t.nameShortage(a, place)
 		}
 		t.enqueue(ns)
 	}

@@ -57,7 +57,8 @@ type Tracker struct {
 	reads       reads
 
 	drafts  draftMemory
-	askedAt time.Time // see TakeIdleDrafts
+	rounds  map[string]*roundSize // of loops with stretches, by their first namespaces
+	askedAt time.Time             // see TakeIdleDrafts
 }
 
 // New returns a tracker for a worker with the given number of slots.
